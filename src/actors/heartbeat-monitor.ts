@@ -89,7 +89,7 @@ export class HeartbeatMonitor {
     const { ecc, scheduler, latestMs } = deps;
     const nowMs = scheduler.nowMs();
     const { heartbeatMs: periodMs } = ecc.timings;
-    this.timer = new CompanionTimer(scheduler, { periodMs, latestMs }, () => this.look());
+    this.timer = new CompanionTimer(scheduler, { periodMs, latestMs }, () => this.check());
     const { timings, onLoss: lossPolicy = 'wait', replaceAfterMs = 0, groupsPerNode = GROUPS_PER_NODE } = ecc;
     this.observer = new NodeObserver({
       timings,
@@ -120,9 +120,9 @@ export class HeartbeatMonitor {
     this.timer.onAwake();
   }
 
-  private look(): void {
+  private check(): void {
     this.askQuorum();
-    this.drains.look();
+    this.drains.check();
     this.maybePropose();
     this.maybeDropDictionary();
   }
@@ -149,12 +149,12 @@ export class HeartbeatMonitor {
    */
   onHeartbeat(heartbeat: Heartbeat): HeartbeatReply | undefined {
     const nowMs = this.deps.scheduler.nowMs();
-    const isNews = this.observer.isNews(heartbeat, nowMs);
+    const isSignificant = this.observer.isSignificant(heartbeat, nowMs);
     const { lastIndex } = this.deps.raft.status();
     const { quorumContactMs, groupsInProgress: inProgress } = this;
     const context = { nowMs, quorumContactMs, lastLogIndex: lastIndex, inProgress };
     const reply = this.observer.onHeartbeat(heartbeat, context);
-    if (isNews) this.proposeSoon();
+    if (isSignificant) this.proposeSoon();
     return reply;
   }
 
@@ -173,7 +173,7 @@ export class HeartbeatMonitor {
     const map = this.deps.map();
     this.observer.onMap(map, this.deps.scheduler.nowMs(), index);
     this.losses.onApplied();
-    this.drains.look();
+    this.drains.check();
     const done = this.proposed.filter((proposed) => proposed.index <= index);
     this.proposed = this.proposed.filter((proposed) => proposed.index > index);
     const idle = done.filter(({ group, map: before }) =>

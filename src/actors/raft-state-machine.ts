@@ -59,7 +59,7 @@ export class RaftStateMachine {
   private readonly logger: Logger;
   private readonly listener: RaftEvents;
   /** Undefined if followers are notified of each commit immediately. */
-  private readonly news: CommitNotices | undefined;
+  private readonly notices: CommitNotices | undefined;
   /** Undefined if all followers are sent everything immediately. */
   private readonly spares: SpareFollowers | undefined;
   /** The apply batches in progress, oldest first, each with its last index. */
@@ -94,7 +94,7 @@ export class RaftStateMachine {
     if (parts.holdsCommitNotices) {
       const spares = new SpareFollowers({ scheduler: parts.scheduler, quorum: () => this.raw.quorum, send });
       this.spares = spares;
-      this.news = new CommitNotices(parts.scheduler, (news) => send(spares.take(news)));
+      this.notices = new CommitNotices(parts.scheduler, (notices) => send(spares.take(notices)));
     }
     this.raw = new RawNode({ ...config, storage: parts.log, asyncStorageWrites: true });
   }
@@ -178,7 +178,7 @@ export class RaftStateMachine {
 
   stop(): void {
     this.stopped = true;
-    this.news?.stop();
+    this.notices?.stop();
     this.spares?.stop();
   }
 
@@ -189,7 +189,7 @@ export class RaftStateMachine {
   }
 
   private send(messages: readonly PeerMessage[]): void {
-    const due = this.news?.take(messages) ?? messages;
+    const due = this.notices?.take(messages) ?? messages;
     if (due.length > 0) this.listener.send(this.spares?.take(due) ?? due);
   }
 

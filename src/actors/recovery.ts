@@ -17,7 +17,7 @@ import type { ShardReply } from '../replication/messages.js';
 import type { Segment } from '../store/segments/segment.js';
 import type { GroupDeps } from './ecc/group-deps.js';
 import type { Rebuilder, RecordHold } from './ecc/ports.js';
-import type { LedPartition, Replica } from './ecc/replica.js';
+import type { PrimaryPartition, Replica } from './ecc/replica.js';
 import { BackgroundRebuild } from './recovery/background-rebuild.js';
 import { DegradedReads, REBUILT_BYTES } from './recovery/degraded-reads.js';
 import { LossSweep } from './recovery/loss-sweep.js';
@@ -30,9 +30,9 @@ import { SegmentSolver } from './recovery/segment-solver.js';
 import { StripeCheck } from './recovery/stripe-check.js';
 import { ShardFetcher } from './recovery/shard-fetcher.js';
 
-export interface LedHere {
+export interface LocalPrimaries {
   /** Returns the partition, or undefined if this node is not its primary. */
-  primary(position: number): LedPartition | undefined;
+  primary(position: number): PrimaryPartition | undefined;
 }
 
 export class Recovery implements Rebuilder {
@@ -51,7 +51,7 @@ export class Recovery implements Rebuilder {
   private readonly needed = new Set<string>();
 
   /** @param led A live view of this group's partitions of which this node is primary. */
-  constructor(group: Group, replica: Replica, led: LedHere, deps: GroupDeps) {
+  constructor(group: Group, replica: Replica, led: LocalPrimaries, deps: GroupDeps) {
     const { spec, scheduler, logger, metrics, troubles, buffers, turns, rebuildDelayMs: delayMs } = deps;
     const { k, codec, memory } = spec;
     const self = spec.self.nodeId;
@@ -218,7 +218,7 @@ export class Recovery implements Rebuilder {
    * Returns whether this node is acting primary for a holder that is a learner in this group. Requests then need the
    * same segments that are rebuilt for the learner.
    */
-  private actsForLearner(led: LedHere): boolean {
+  private actsForLearner(led: LocalPrimaries): boolean {
     const { joining, holders } = this.group;
     return joining.some(({ nodeId }) => led.primary(holders.indexOf(nodeId)) !== undefined);
   }

@@ -30,8 +30,8 @@ import type { DataPlane } from './data/data-plane.js';
 import {
   FIRST_PAUSE_MS,
   Outcomes,
-  patienceWith,
-  SHORTAGE_PATIENCE_MS,
+  retryWindowOf,
+  SHORTAGE_RETRY_MS,
   LONGEST_PAUSE_MS,
 } from './data/request-retries.js';
 import { WorkingMemory } from './data/working-memory.js';
@@ -116,8 +116,8 @@ export class RpcServer {
   checkCluster(clusterId: string): void {
     const own = this.clusterId;
     if (clusterId === '' || own === '' || clusterId === own) return;
-    const told = `this node belongs to cluster ${own}, but the request is for ${clusterId}`;
-    throw new DcacheError('WRONG_CLUSTER', `${told}: the address now belongs to another cluster`);
+    const message = `this node belongs to cluster ${own}, but the request is for ${clusterId}`;
+    throw new DcacheError('WRONG_CLUSTER', `${message}: the address now belongs to another cluster`);
   }
 
   /**
@@ -209,7 +209,7 @@ export class RpcServer {
   submitWithRetry(authContext: AuthContext, request: KvRequest, caller: Caller<KvAnswer>): void {
     if (!this.isCaughtUp) {
       const again = (): void => this.submitWithRetry(authContext, request, caller);
-      return this.onceCaughtUp(again, caller, patienceWith(request), SHORTAGE_PATIENCE_MS);
+      return this.onceCaughtUp(again, caller, retryWindowOf(request), SHORTAGE_RETRY_MS);
     }
     if (!this.gate.isOpen && this.gate.isTooNew(request)) {
       const again = (known: KvRequest): void => this.submitWithRetry(authContext, known, caller);
@@ -220,7 +220,7 @@ export class RpcServer {
     if (isScripted(request) && request.requests.length > 1 && !this.areTogether(request.requests.map(({ key }) => key)))
       this.activity.spanningKeys.onRequest(request);
     const asked = this.outcomes.begin(current, caller, authContext.slowLogAddress, FIRST_PAUSE_MS);
-    this.plane.ask(current, patienceWith(current), false, asked);
+    this.plane.ask(current, retryWindowOf(current), false, asked);
   }
 
   private inCurrentForm(request: KvRequest): KvRequest {
@@ -297,7 +297,7 @@ export class RpcServer {
   untilCaughtUp(): Promise<void> {
     if (this.isCaughtUp) return Promise.resolve();
     return new Promise((resolve, onFailure) =>
-      this.onceCaughtUp(resolve, { onFailure }, LIMITS.defaultRequestTimeoutMs, SHORTAGE_PATIENCE_MS),
+      this.onceCaughtUp(resolve, { onFailure }, LIMITS.defaultRequestTimeoutMs, SHORTAGE_RETRY_MS),
     );
   }
 
@@ -339,17 +339,17 @@ export class RpcServer {
       clearTimeout(timer);
       ask();
     });
-    const look = (): void => {
+    const check = (): void => {
       const { shortage } = this.plane;
       const leftMs = startedAtMs + (shortage === undefined ? timeoutMs : shortageMs) - performance.now();
       if (leftMs > 0) {
-        timer = setTimeout(look, Math.min(leftMs, LONGEST_PAUSE_MS));
+        timer = setTimeout(check, Math.min(leftMs, LONGEST_PAUSE_MS));
         return;
       }
       forget();
       caller.onFailure(shortage ?? notCaughtUp());
     };
-    look();
+    check();
   }
 
   /** Returns whether the request is invalid or not authorized, in which case the caller has been sent the error. */

@@ -73,7 +73,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   private readonly reporter: Reporter;
   private readonly leaving: Leave;
   private readonly compression: Compression;
-  private readonly refillPause = new ResyncBackoff();
+  private readonly resyncBackoff = new ResyncBackoff();
   private readonly meter: LoadMeter;
   /** Set once the groups are known. */
   private pace: TransferPace | undefined;
@@ -103,14 +103,14 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   private hasFailed = false;
 
   /** The number of shard positions that this node has memory for, used until groups exist. */
-  private readonly mostPlacesAtFirst: number;
+  private readonly initialMaxPositions: number;
 
   constructor(deps: ShardStoreDeps) {
     const { self, scheduler, forwarder, readGrant, files, logger } = deps;
     this.deps = deps;
     this.restoredImages = deps.restoredImages ?? new RestoredImages(self);
     const { code, memoryRules, layout = STANDARD_LAYOUT } = deps;
-    this.mostPlacesAtFirst = mostPlaces(memoryRules.maxBytes, { ...code, layout });
+    this.initialMaxPositions = mostPlaces(memoryRules.maxBytes, { ...code, layout });
     this.lease = new LeaseReader({ readGrant, nowMs: () => scheduler.nowMs() });
     this.router = new EccRouter({
       self: self.nodeId,
@@ -121,13 +121,13 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     });
     this.mapLog = new MapLog({ files, logger, onSnapshotWritten: (written) => deps.onSnapshotWritten(written) });
     this.reporter = new Reporter((report) => deps.report(report));
-    this.meter = new LoadMeter(deps.processorMs);
+    this.meter = new LoadMeter(deps.cpuTimeMs);
     this.compression = new Compression({
       options: deps.compression,
       scheduler,
       logger,
       metrics: deps.metrics,
-      mostBytes: layout.fragmentAboveBytes,
+      maxBytes: layout.fragmentAboveBytes,
       view: () => this.currentView,
       stores: () => this.stores,
       submit: (requests, onTaken) => deps.submit(requests, onTaken),
@@ -286,7 +286,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
    */
   get isClusterServing(): boolean {
     const hasLeader = (this.currentView?.leader ?? 0) !== 0 && this.map.groups.length > 0;
-    return hasLeader && this.restoredImages.isSettled && !this.router.isHindered;
+    return hasLeader && this.restoredImages.isSettled && !this.router.isImpaired;
   }
 
   get shortage(): DcacheError | undefined {
@@ -343,7 +343,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     const lostGroups = [...new Set([...this.troubles.lostGroups, ...damaged])].sort((a, b) => a - b);
     const { led: partitionsLed = 0, transfers = [], candidateBytes = 0 } = this.groups ?? {};
     const memory = underCap(this.memory, this.deps.memoryRules.maxBytes);
-    const refillPauseMs = this.refillPause.leftMs(this.deps.scheduler.nowMs());
+    const refillPauseMs = this.resyncBackoff.leftMs(this.deps.scheduler.nowMs());
     const sums = { partitionsLed, candidateBytes, refillPauseMs, mostPlaces: this.mostPlaces };
     return { map, mapIndex, incarnation, leaseLeftMs, lostGroups, transfers, memory, ...sums };
   }
@@ -507,7 +507,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       rebuildDelayMs,
       logger,
       metrics,
-      isHindered: () => this.router.isHindered || this.checkpoints?.failure !== undefined,
+      isImpaired: () => this.router.isImpaired || this.checkpoints?.failure !== undefined,
       shortage: () => this.router.shortage,
       troubles: this.troubles,
       routes: this.router,
@@ -529,19 +529,19 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       m: code.m,
       logger,
       scheduler: guardedScheduler(scheduler, (task) => this.guarded(task)),
-      place: () => {
+      enrollment: () => {
         const clusterId = this.currentView?.clusterId;
         return clusterId === undefined ? undefined : { clusterId, mapIndex: this.newestIndex };
       },
       historyOf: (group) => this.historyOf(group),
-      isTold: () => featuresOf(appliedVersion(this.currentView)).resume,
+      reportsFlushes: () => featuresOf(appliedVersion(this.currentView)).resume,
       recordsHistory: () => featuresOf(appliedVersion(this.currentView)).retainedCopies,
       isUpToDate: () => this.restoredImages.isSettled && this.lease.leftMs > 0,
       isDecided: (group) => !this.restoredImages.isOpen(group),
       heldBytes: () => this.memory?.heldBytes ?? 0,
       replica: (group) => this.groups?.replica(group),
       onProgress: (group) => this.guarded(() => this.groups?.onDiskProgress(group)),
-      onNews: () => this.guarded(() => this.report()),
+      onReportDue: () => this.guarded(() => this.report()),
     });
   }
 
@@ -607,7 +607,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   }
 
   private tick(lateMs: number): void {
-    this.lease.look();
+    this.lease.check();
     const served = this.appends + this.readsAtOnce + this.router.requestsAccepted;
     const isServing = served > this.servedBefore || this.router.requestsInFlight > 0;
     this.servedBefore = served;
@@ -620,7 +620,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
 
   /** Runs the maintenance that can wait for a few ticks: expiry, cleaning and releasing what is no longer needed. */
   private upkeep(): void {
-    this.meter.look(this.deps.scheduler.nowMs(), () => this.groups?.loads ?? []);
+    this.meter.check(this.deps.scheduler.nowMs(), () => this.groups?.loads ?? []);
     this.report();
     this.maybeHaveLeft();
     this.groups?.upkeep();
@@ -635,23 +635,39 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     const nowMs = this.deps.scheduler.nowMs();
     const { appliedIndex: mapIndex, mostPlaces } = this;
     const freeBytes = freeBytesOf(this.memory, this.deps.memoryRules.maxBytes);
-    this.watchRefill(nowMs);
-    const refillPaused = this.refillPause.isPaused(nowMs);
+    this.watchResync(nowMs);
+    const refillPaused = this.resyncBackoff.isPaused(nowMs);
     const damaged = this.groups?.damaged ?? [];
     const { loads } = this.meter;
     const packedFrom = this.groups?.packedFrom ?? 0;
     const leaving = this.leaving.isLeaving || this.checkpoints?.mustLeave === true;
     const keepsCopy = this.leaving.isLeaving && (this.deps.disk?.persist() ?? 'off') !== 'off';
     const { adopting = [] } = this.checkpoints ?? {};
-    const life = { leaving, keepsCopy, adopting, halting: this.halting, resumes: this.restoredImages.lives };
+    const lifecycle = {
+      leaving,
+      keepsCopy,
+      adopting,
+      halting: this.halting,
+      resumes: this.restoredImages.incarnations,
+    };
     const { disconnected } = this;
-    const node = { mapIndex, packedFrom, freeBytes, mostPlaces, loads, refillPaused, damaged, disconnected, ...life };
+    const node = {
+      mapIndex,
+      packedFrom,
+      freeBytes,
+      mostPlaces,
+      loads,
+      refillPaused,
+      damaged,
+      disconnected,
+      ...lifecycle,
+    };
     this.reporter.onReport(reportOf(this.groups?.reporting ?? [], node, nowMs), nowMs);
   }
 
-  private tryRaiseCap(isRefilling: boolean): boolean {
+  private tryRaiseCap(isResyncing: boolean): boolean {
     const { memory } = this;
-    if (memory === undefined || this.deps.tryRaiseCap?.(memory.neededCapBytes, isRefilling) !== true) return false;
+    if (memory === undefined || this.deps.tryRaiseCap?.(memory.neededCapBytes, isResyncing) !== true) return false;
     memory.onCapRaised();
     return true;
   }
@@ -660,12 +676,12 @@ export class ShardStore implements DataPlane, DataLinkHandler {
    * If its memory limit is too low for its share of the data, this node would be sent the same segments again and
    * again.
    */
-  private watchRefill(nowMs: number): void {
+  private watchResync(nowMs: number): void {
     const replicas = [...(this.groups?.replicas() ?? [])];
-    if (replicas.every(({ isInSync }) => isInSync)) this.refillPause.onInSync();
+    if (replicas.every(({ isInSync }) => isInSync)) this.resyncBackoff.onInSync();
     if (this.memory?.exceedsCap === true) this.tryRaiseCap(false);
     if (!replicas.some(({ lacksMemory }) => lacksMemory)) return;
-    const pauseMs = this.refillPause.onLack(nowMs);
+    const pauseMs = this.resyncBackoff.onLack(nowMs);
     if (pauseMs === undefined || this.tryRaiseCap(true)) return;
     const { maxBytes } = this.deps.memoryRules;
     this.deps.logger.warn(
@@ -688,7 +704,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
 
   private get mostPlaces(): number {
     const filled = [...(this.groups?.replicas() ?? [])].filter(({ isInSync }) => isInSync).length;
-    return this.memory?.mostPlaces(filled) ?? this.mostPlacesAtFirst;
+    return this.memory?.mostPlaces(filled) ?? this.initialMaxPositions;
   }
 
   /** A core that throws cannot continue, so the node exits and later resyncs from its peers. */

@@ -9,7 +9,7 @@ export const MAX_TIMEOUT_FACTOR = 4;
  */
 export class AdaptiveTimeout {
   private readonly usual: number;
-  private readonly most: number;
+  private readonly max: number;
   private readonly span: number;
   /** The longest silences in the current window and in the previous one. */
   private longest = 0;
@@ -22,7 +22,7 @@ export class AdaptiveTimeout {
    */
   constructor(usual: number, times: number, span: number) {
     this.usual = usual;
-    this.most = usual * times;
+    this.max = usual * times;
     this.span = span;
   }
 
@@ -35,7 +35,7 @@ export class AdaptiveTimeout {
   limit(now: number): number {
     this.turn(now);
     const longest = Math.max(this.longest, this.longestBefore);
-    return Math.min(this.most, Math.max(this.usual, 2 * longest));
+    return Math.min(this.max, Math.max(this.usual, 2 * longest));
   }
 
   private turn(now: number): void {

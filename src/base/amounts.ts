@@ -47,10 +47,10 @@ export function durationMs(text: string): number | undefined {
   let ms = 0;
   let last = -1;
   for (const [, number, name = ''] of typed.matchAll(/(\d+(?:\.\d+)?) ?([a-z]+)/g)) {
-    const place = UNITS.findIndex(([names]) => names.test(name));
-    if (place <= last) return undefined; // The unit is unknown or repeated.
-    last = place;
-    ms += Number(number) * (UNITS[place]?.[1] ?? 0);
+    const index = UNITS.findIndex(([names]) => names.test(name));
+    if (index <= last) return undefined; // The unit is unknown or repeated.
+    last = index;
+    ms += Number(number) * (UNITS[index]?.[1] ?? 0);
   }
   return Number.isSafeInteger(Math.round(ms)) ? Math.round(ms) : undefined;
 }

@@ -1,6 +1,6 @@
 import { copyInto } from './bytes.js';
 
-const NO_ROOM = new Uint8Array(0);
+const NO_CAPACITY = new Uint8Array(0);
 const LARGE_BYTES = 1024 * 1024;
 
 /**
@@ -100,7 +100,7 @@ export class ByteWriter {
   /** Returns the written bytes in an exactly sized buffer that the caller owns. The writer is empty afterwards. */
   finish(): Uint8Array<ArrayBuffer> {
     const exact = this.length > 0 && this.length === this.bytes.length ? this.bytes : this.bytes.slice(0, this.length);
-    this.bytes = NO_ROOM;
+    this.bytes = NO_CAPACITY;
     this.length = 0;
     return exact;
   }
@@ -128,12 +128,12 @@ export class ByteWriter {
    */
   finishView(): Uint8Array<ArrayBuffer> {
     const written = this.bytes.subarray(0, this.length);
-    this.bytes = NO_ROOM;
+    this.bytes = NO_CAPACITY;
     this.length = 0;
     return written;
   }
 
-  /** Makes room for `count` more bytes at once, which saves the copies of repeated doubling. */
+  /** Reserves capacity for `count` more bytes at once, which saves the copies of repeated doubling. */
   reserve(count: number): void {
     if (this.length + count > this.bytes.length) this.grow(count);
   }

@@ -5,7 +5,7 @@
  */
 export interface IndexedSetItem {
   /** The item's index, maintained by the set; -1 while the item is in no set. */
-  place: number;
+  index: number;
 }
 
 export class IndexedSet<Item extends IndexedSetItem> {
@@ -22,20 +22,20 @@ export class IndexedSet<Item extends IndexedSetItem> {
 
   /** @param item An item that is not in any set. */
   add(item: Item): void {
-    item.place = this.items.length;
+    item.index = this.items.length;
     this.items.push(item);
   }
 
   /** Removes the item. Returns false if it was not in the set. */
   delete(item: Item): boolean {
-    const { place } = item;
-    if (this.items[place] !== item) return false;
+    const { index } = item;
+    if (this.items[index] !== item) return false;
     const last = this.items.pop();
     if (last !== undefined && last !== item) {
-      this.items[place] = last;
-      last.place = place;
+      this.items[index] = last;
+      last.index = index;
     }
-    item.place = -1;
+    item.index = -1;
     return true;
   }
 }

@@ -102,7 +102,7 @@ export const LIMITS = {
    * Limits the bytes of pieces that a leader in raft mode has proposed but not applied. Small writes never wait behind
    * more than this.
    */
-  maxPieceBytesUnderWay: 4 * MIB,
+  maxPieceBytesInFlight: 4 * MIB,
   /**
    * The budget for what large requests hold beside the store (actors/data/working-memory.ts). None of it counts towards
    * the memory limit.
@@ -170,7 +170,7 @@ export const LIMITS = {
   /** Limits the bytes of keys and values in one scan page, after the first entry. */
   maxScanPageBytes: 1 * MIB,
   /** Limits the index entries that one scan page examines, which bounds the pause when few keys have the prefix. */
-  maxScanLooks: 20_000,
+  maxScanVisits: 20_000,
   /** The maximum size of a cursor, which holds at most one key and identifies what it belongs to. */
   maxCursorBytes: 65 * KIB,
   /** Limits the values that one write batch marks as read for `lru` eviction. */
@@ -292,7 +292,7 @@ export const LIMITS = {
    * Limits the unanswered requests written to a forwarding link. Further requests wait unsent, so they are definitely
    * not done.
    */
-  maxForwardsUnderWay: 4_096,
+  maxForwardsInFlight: 4_096,
   /** The limits of what one cross-partition transaction locks and reads, which its coordinator keeps in memory. */
   maxCrossPartitionKeys: 50_000,
   maxCrossPartitionBytes: 16 * MIB,
@@ -327,8 +327,8 @@ assert(
   LIMITS.valuePieceBytes + LIMITS.maxKeyBytes + KIB <= LIMITS.maxAppendBytes,
   'a piece with its key fits an append',
 );
-assert(LIMITS.maxPieceBytesUnderWay >= LIMITS.valuePieceBytes, 'a piece can be in flight');
-assert(LIMITS.maxUncommittedBytes > LIMITS.maxPieceBytesUnderWay, 'pieces in flight leave capacity for small writes');
+assert(LIMITS.maxPieceBytesInFlight >= LIMITS.valuePieceBytes, 'a piece can be in flight');
+assert(LIMITS.maxUncommittedBytes > LIMITS.maxPieceBytesInFlight, 'pieces in flight leave capacity for small writes');
 assert(LIMITS.largeValueBytes <= LIMITS.maxSessionBatchBytes, 'an unsplit value does not make a batch much larger');
 assert(LIMITS.maxScanPageBytes <= LIMITS.largeValueBytes, 'a page with a large value has no other entry');
 assert(
@@ -340,7 +340,7 @@ assert(LIMITS.maxUncommittedBytes >= LIMITS.maxClientMessageBytes, 'the largest 
 assert(LIMITS.maxMailboxBytes >= LIMITS.maxUncommittedBytes, 'a mailbox holds all uncommitted proposals');
 assert(LIMITS.maxLogTailBytes >= 8 * LIMITS.maxAppendBytes, 'the log in memory feeds followers that lag a little');
 assert(LIMITS.maxCursorBytes >= LIMITS.maxKeyBytes + 16, 'a cursor holds a key and its marks');
-assert(LIMITS.maxScanLooks >= LIMITS.maxScanPage, 'a full page can be found');
+assert(LIMITS.maxScanVisits >= LIMITS.maxScanPage, 'a full page can be found');
 assert(LIMITS.maxScanPageBytes <= LIMITS.maxClientMessageBytes, 'a page fits its message');
 assert(LIMITS.maxAppendBytes <= LIMITS.maxPeerMessageBytes, 'an append fits its message');
 assert(
@@ -387,7 +387,7 @@ assert(
   LIMITS.maxForwardBacklogBytes < LIMITS.maxLinkBacklogBytes,
   'a forwarding link refuses requests before it is closed',
 );
-assert(LIMITS.maxForwardsUnderWay < LIMITS.maxRequestsInFlight, 'one node cannot use all request slots');
+assert(LIMITS.maxForwardsInFlight < LIMITS.maxRequestsInFlight, 'one node cannot use all request slots');
 assert(LIMITS.maxRedisRequestBytes >= LIMITS.maxValueBytes + LIMITS.maxKeyBytes + KIB, 'a value fits a SET');
 assert(LIMITS.maxRedisRequestBytes > LIMITS.maxAtomicBytes, 'the largest atomic command can be received');
 assert(LIMITS.maxRedisArguments > 2 * LIMITS.maxAtomicItems, 'MSET can name the maximum number of keys');

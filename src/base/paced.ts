@@ -7,7 +7,7 @@
 export type Paced<Result> = Generator<undefined, Result, undefined>;
 
 /** The number of items between two pauses: a millisecond or two of work, even before the code is JIT-compiled. */
-export const ITEMS_A_PIECE = 2_000;
+export const ITEMS_PER_PIECE = 2_000;
 /** More items than a command with a non-atomic fallback processes in one step (redis/scripts/one-step-run.ts). */
 const MANY_ITEMS = 30_000;
 
@@ -15,7 +15,7 @@ export function* forEachPaced<Item>(items: Iterable<Item>, take: (item: Item) =>
   let count = 0;
   for (const item of items) {
     take(item);
-    if (++count % ITEMS_A_PIECE === 0) yield;
+    if (++count % ITEMS_PER_PIECE === 0) yield;
   }
 }
 
@@ -25,7 +25,7 @@ export function* forEachPaced<Item>(items: Iterable<Item>, take: (item: Item) =>
  */
 export function* announce(items: number): Paced<void> {
   if (items < MANY_ITEMS) return;
-  for (let left = items; left > 0; left -= ITEMS_A_PIECE) yield;
+  for (let left = items; left > 0; left -= ITEMS_PER_PIECE) yield;
 }
 
 /** Works like `announce` followed by `work`, and costs nothing for few items. */
@@ -40,7 +40,7 @@ function* afterAnnouncing<Result>(items: number, work: Paced<Result>): Paced<Res
 
 export function* mapPaced<Item, Made>(items: Iterable<Item>, make: (item: Item) => Made): Paced<Made[]> {
   const made: Made[] = [];
-  for (const item of items) if (made.push(make(item)) % ITEMS_A_PIECE === 0) yield;
+  for (const item of items) if (made.push(make(item)) % ITEMS_PER_PIECE === 0) yield;
   return made;
 }
 
@@ -57,7 +57,7 @@ export function* filterPaced<Item>(items: Iterable<Item>, stays: (item: Item) =>
 
 /** Sorts with a stable merge sort. */
 export function* sortPaced<Item>(items: readonly Item[], compare: (a: Item, b: Item) => number): Paced<Item[]> {
-  if (items.length <= ITEMS_A_PIECE) return items.toSorted(compare);
+  if (items.length <= ITEMS_PER_PIECE) return items.toSorted(compare);
   const half = items.length >> 1;
   const lower = yield* sortPaced(items.slice(0, half), compare);
   yield;

@@ -20,21 +20,21 @@ export async function askCluster<T>(
   const timeoutMs = parseDuration('timeout', flags.timeout);
   const dialer = dialerOf(flags);
   const startedAtMs = performance.now();
-  let told: DcacheError | undefined;
+  let rejection: DcacheError | undefined;
   for (const address of addresses) {
     try {
       return await ask(address, timeoutMs, dialer);
     } catch (error) {
       if (!(error instanceof DcacheError)) throw error;
       if (error.code === 'UNREACHABLE') {
-        if (error instanceof UnsafeAddress) told ??= error;
+        if (error instanceof UnsafeAddress) rejection ??= error;
         continue;
       }
       if (!ELSEWHERE.includes(error.code) || performance.now() - startedAtMs > timeoutMs) throw error;
-      told = error;
+      rejection = error;
     }
   }
-  throw told ?? noNodeAnswers(addresses);
+  throw rejection ?? noNodeAnswers(addresses);
 }
 
 export function noNodeAnswers(addresses: readonly string[]): DcacheError {

@@ -56,7 +56,7 @@ export class ReportSource {
   private addresses: readonly string[];
   private readonly timeoutMs: number;
   /** The overall timeout, after which no node is waited for. */
-  private readonly patienceMs: number;
+  private readonly maxWaitMs: number;
   private readonly fetchOne: Fetch;
   private unsafe: UnsafeAddress | undefined;
 
@@ -64,7 +64,7 @@ export class ReportSource {
   constructor(addresses: readonly string[], timeoutMs: number, fetchOne: Fetch) {
     this.addresses = addresses;
     this.timeoutMs = Math.min(timeoutMs, MAX_TIMEOUT_MS);
-    this.patienceMs = timeoutMs;
+    this.maxWaitMs = timeoutMs;
     this.fetchOne = fetchOne;
   }
 
@@ -86,8 +86,8 @@ export class ReportSource {
     best ??= await this.askAll();
     if (best === undefined) throw this.unsafe ?? noNodeAnswers(this.addresses);
     best = (await this.byLeader(best)) ?? best;
-    const told = best.report.nodes.map(({ clientAddress }) => clientAddress).filter((address) => address !== '');
-    this.addresses = [...new Set([best.address, ...this.addresses, ...told])];
+    const addresses = best.report.nodes.map(({ clientAddress }) => clientAddress).filter((address) => address !== '');
+    this.addresses = [...new Set([best.address, ...this.addresses, ...addresses])];
     return best.report;
   }
 
@@ -96,9 +96,9 @@ export class ReportSource {
    * timeout.
    */
   private async askAll(): Promise<Answer | undefined> {
-    if (this.patienceMs <= this.timeoutMs || this.unsafe !== undefined) return undefined;
+    if (this.maxWaitMs <= this.timeoutMs || this.unsafe !== undefined) return undefined;
     const answers = this.addresses.map(async (address) => {
-      const report = await this.ask(address, this.patienceMs);
+      const report = await this.ask(address, this.maxWaitMs);
       // `Promise.any` skips rejections.
       if (report === undefined) throw new SilentNode(address);
       return { report, address };

@@ -5,13 +5,13 @@ import { pause } from '../system/pause.js';
 export const RETRY_PAUSES = { firstPauseMs: 100, longestPauseMs: 2_000 } as const;
 
 export class Retries {
-  private readonly patienceMs: number;
+  private readonly maxWaitMs: number;
   private readonly mayRetry: (error: unknown, hasSucceeded: boolean) => boolean;
   private succeededAtMs: number | undefined;
 
-  /** @param patienceMs A request fails once neither it nor a concurrent one has succeeded for this long. */
-  constructor(patienceMs: number, mayRetry: Retries['mayRetry']) {
-    this.patienceMs = patienceMs;
+  /** @param maxWaitMs A request fails once neither it nor a concurrent one has succeeded for this long. */
+  constructor(maxWaitMs: number, mayRetry: Retries['mayRetry']) {
+    this.maxWaitMs = maxWaitMs;
     this.mayRetry = mayRetry;
   }
 
@@ -26,7 +26,7 @@ export class Retries {
       } catch (error) {
         failedAtMs ??= performance.now();
         const stalledMs = performance.now() - Math.max(failedAtMs, this.succeededAtMs ?? 0);
-        if (!this.mayRetry(error, this.succeededAtMs !== undefined) || stalledMs > this.patienceMs) throw error;
+        if (!this.mayRetry(error, this.succeededAtMs !== undefined) || stalledMs > this.maxWaitMs) throw error;
       }
     }
   }

@@ -34,14 +34,14 @@ export const bufferCodec: Codec<Buffer> = {
 const INDEPENDENT = new WeakSet<object>([stringCodec]);
 
 /** A value must occupy at least this fraction of the buffer that it keeps alive, or it is copied. */
-const LEAST_SHARE = 1 / 2;
+const MIN_SHARE = 1 / 2;
 
 /**
  * Decodes the bytes of a reply with `codec`. They may be a slice of a megabyte-sized buffer, which a value that
  * references them, such as a Buffer, would keep alive. In that case they are copied first.
  */
 export function decodeReply<V>(codec: Codec<V>, bytes: Uint8Array): V {
-  if (INDEPENDENT.has(codec) || bytes.length >= bytes.buffer.byteLength * LEAST_SHARE) return codec.decode(bytes);
+  if (INDEPENDENT.has(codec) || bytes.length >= bytes.buffer.byteLength * MIN_SHARE) return codec.decode(bytes);
   return codec.decode(copyOf(bytes));
 }
 

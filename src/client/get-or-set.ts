@@ -21,7 +21,7 @@ import { checkTimeout, type CallOptions } from './options.js';
 import type { ReplyTo, Requester } from './requester.js';
 
 /** The maximum number of computations tracked per key, including those that only their own caller still awaits. */
-const MOST_A_KEY = 8;
+const MAX_PER_KEY = 8;
 
 /** Errors caused by an application bug or a deliberate cancellation, which computing the value would hide. */
 const OF_THE_CALLER = new Set<ErrorCode>([
@@ -102,7 +102,7 @@ export class GetOrSet<V> {
     others.push(computation);
     this.computations.set(name, others);
     // The oldest computation is assumed to be lost.
-    if (others.length > MOST_A_KEY) this.forget(name, others[0]);
+    if (others.length > MAX_PER_KEY) this.forget(name, others[0]);
     const made = this.make(wanted, computation);
     const { signal } = wanted.call;
     return signal === undefined ? made : unlessAborted(made, signal);
@@ -122,18 +122,18 @@ export class GetOrSet<V> {
     try {
       const { value, bytes } = await this.find(wanted, computation);
       this.forget(name, computation);
-      this.tell(computation, () => this.ownCopy(value, bytes));
+      this.deliver(computation, () => this.ownCopy(value, bytes));
       return value;
     } catch (error) {
       this.forget(name, computation);
-      this.tell(computation, () => {
+      this.deliver(computation, () => {
         throw error;
       });
       throw error;
     }
   }
 
-  private tell(computation: Computation<V>, valueForOne: () => V): void {
+  private deliver(computation: Computation<V>, valueForOne: () => V): void {
     for (const waiting of computation.waiting) {
       try {
         waiting({ value: valueForOne() });

@@ -15,7 +15,7 @@ const [ANY, ALL] = [PLACES, PLACES + 1];
 
 /** The bucket that a request touches, and whether it writes. */
 export interface Touch {
-  readonly place: number;
+  readonly index: number;
   readonly isWrite: boolean;
 }
 
@@ -29,19 +29,19 @@ export class InFlightKeys {
   private readonly writes = new Int32Array(ALL + 1);
 
   /** @param change 1 or -1. */
-  count({ place, isWrite }: Touch, change: number): void {
-    add(this.requests, place, change);
-    if (isWrite) add(this.writes, place, change);
+  count({ index, isWrite }: Touch, change: number): void {
+    add(this.requests, index, change);
+    if (isWrite) add(this.writes, index, change);
   }
 
   /** Returns whether a request must stay ordered with one in flight. */
-  meets({ place, isWrite }: Touch): boolean {
+  meets({ index, isWrite }: Touch): boolean {
     const counts = isWrite ? this.requests : this.writes;
-    return counts[place === ANY ? ALL : place] !== 0 || counts[ANY] !== 0;
+    return counts[index === ANY ? ALL : index] !== 0 || counts[ANY] !== 0;
   }
 }
 
-function add(counts: Int32Array, place: number, change: number): void {
-  counts[place] = (counts[place] ?? 0) + change;
+function add(counts: Int32Array, index: number, change: number): void {
+  counts[index] = (counts[index] ?? 0) + change;
   counts[ALL] = (counts[ALL] ?? 0) + change;
 }

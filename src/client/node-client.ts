@@ -21,8 +21,8 @@ import { type Caller, isWrite, type KvReply, type KvRequest } from '../store/req
 import { InFlightKeys, slotBucketOf, type Touch } from './in-flight-keys.js';
 
 /** A link has no backpressure, so requests beyond these limits use the Session, which has. */
-const MOST_BY_LINK = 1_024;
-const MOST_LINK_BYTES = 4 * 1024 * 1024;
+const MAX_PER_LINK = 1_024;
+const MAX_LINK_BYTES = 4 * 1024 * 1024;
 /** A link is opened once an application has sent this many bursts of requests within UNUSED_MS. */
 const MOMENTS = 8;
 /** Overlapping requests that are closer together than this count as one burst. */
@@ -109,8 +109,8 @@ export class NodeClient {
     reject: (error: DcacheError) => void,
   ): void {
     const startedAtMs = nowMs();
-    const place = slotBucketOf(request);
-    const asked = { request, timeoutMs, startedAtMs, signal, resolve, reject, place, isWrite: isWrite(request) };
+    const index = slotBucketOf(request);
+    const asked = { request, timeoutMs, startedAtMs, signal, resolve, reject, index, isWrite: isWrite(request) };
     if (this.held.length > 0) return void this.held.push(asked);
     const link = this.usableLink(startedAtMs);
     if (link === undefined) {
@@ -118,7 +118,7 @@ export class NodeClient {
       return this.askBySession(asked);
     }
     const isFit = signal === undefined && isSmall(request) && !this.bySession.meets(asked);
-    const hasSpace = link.inProgress < MOST_BY_LINK && this.linkBytes < MOST_LINK_BYTES;
+    const hasSpace = link.inProgress < MAX_PER_LINK && this.linkBytes < MAX_LINK_BYTES;
     if (isFit && hasSpace) this.askByLink(link, asked);
     else if (link.inProgress === 0 || !this.byLink.meets(asked)) this.askBySession(asked);
     else this.held.push(asked);
@@ -199,7 +199,7 @@ export class NodeClient {
         const onReply = (reply: KvReply): void => caller.onReply(reply);
         this.session.send(request, timeoutMs, false, undefined, onReply, (error) => caller.onFailure(error));
       },
-      onOver: (end) => this.onLinkOver(link, end),
+      onOver: (end) => this.onLinkClosed(link, end),
     });
     this.link = link;
     if (link !== undefined) this.closeWhenUnused(link);
@@ -214,7 +214,7 @@ export class NodeClient {
     }, UNUSED_MS).unref();
   }
 
-  private onLinkOver(link: RpcClient | undefined, { type }: LinkEnd): void {
+  private onLinkClosed(link: RpcClient | undefined, { type }: LinkEnd): void {
     if (this.link === link) this.link = undefined;
     if (type === 'ended') return;
     this.pausedUntilMs = Math.max(this.pausedUntilMs, nowMs() + this.backoff.next());

@@ -28,7 +28,7 @@ const NOT_TAKEN: Partial<Record<KvRequest['type'], readonly WriteOption[]>> = {
 };
 
 /** Maps the option names of other libraries, ignoring case and punctuation, to their dcache equivalents. */
-const CALLED_ELSEWHERE: readonly (readonly [names: string, here: string])[] = [
+const OPTION_ALIASES: readonly (readonly [names: string, here: string])[] = [
   [
     'ttl ex px expire expires expiresin expiry expiration lifetime maxage ttlms ttlsec ttlsecs ttlseconds ttls seconds milliseconds duration cachettl',
     'ttlMs, the TTL in ms',
@@ -55,7 +55,7 @@ const CLIENT_OPTIONS = [
   'user',
   'password',
 ] as const;
-const CLIENT_CALLED_ELSEWHERE: readonly (readonly [names: string, here: string])[] = [
+const CLIENT_OPTION_ALIASES: readonly (readonly [names: string, here: string])[] = [
   [
     'endpoints endpoint host hosts hostname port ports url urls uri address addresses server servers serverlocations node nodes rootnodes socket path connectionstring connection',
     "endpoints, like ['127.0.0.1:7101']",
@@ -89,7 +89,7 @@ export function checkCallOptions(type: KvRequest['type'], options: unknown): voi
   for (const name in options) {
     const value: unknown = (options as Record<string, unknown>)[name];
     if (value === undefined) continue;
-    if (!KNOWN.has(name)) throw unknownOption('INVALID_ARGUMENT', name, CALLED_ELSEWHERE, [...KNOWN]);
+    if (!KNOWN.has(name)) throw unknownOption('INVALID_ARGUMENT', name, OPTION_ALIASES, [...KNOWN]);
     if (notTaken !== undefined && value !== false && notTaken.some((other) => other === name)) {
       const instead = name === 'ttlMs' ? '; call expire for it' : '';
       throw new DcacheError('INVALID_ARGUMENT', `${type} does not take ${name}${instead}`);
@@ -106,7 +106,7 @@ export function checkClientOptionNames(options: unknown): void {
   }
   for (const [name, value] of Object.entries(options)) {
     if (value === undefined || CLIENT_OPTIONS.some((known) => known === name)) continue;
-    throw unknownOption('CONFIG_INVALID', name, CLIENT_CALLED_ELSEWHERE, CLIENT_OPTIONS);
+    throw unknownOption('CONFIG_INVALID', name, CLIENT_OPTION_ALIASES, CLIENT_OPTIONS);
   }
 }
 
@@ -117,11 +117,11 @@ function isStoring(type: KvRequest['type']): boolean {
 function unknownOption(
   code: ErrorCode,
   name: string,
-  calledElsewhere: typeof CALLED_ELSEWHERE,
+  aliases: typeof OPTION_ALIASES,
   known: readonly string[],
 ): DcacheError {
   const plain = name.toLowerCase().replace(/[^a-z]/g, '');
-  const here = calledElsewhere.find(([names]) => names.split(' ').includes(plain))?.[1];
+  const here = aliases.find(([names]) => names.split(' ').includes(plain))?.[1];
   const advice = here === undefined ? `the options are ${known.join(', ')}` : `use ${here}`;
   return new DcacheError(code, `there is no option "${name}"; ${advice}`);
 }

@@ -90,13 +90,13 @@ export class Requester {
       const onOver = this.onRequest(request);
       this.inProgress++;
       if (this.order.mustEnter(request)) {
-        this.sendInTurn({ request, timeoutMs, startedAtMs, signal }).then(onReply, onFailed);
+        this.sendInOrder({ request, timeoutMs, startedAtMs, signal }).then(onReply, onFailed);
         return;
       }
       // The first attempt nearly always succeeds, so the state for retries is created lazily.
       const session = this.connections.sessionFor(request);
       session.send(request, timeoutMs, signal, onReply, (error) => {
-        this.tryAgainInTurn({ request, timeoutMs, startedAtMs, signal }, session, error).then(onReply, onFailed);
+        this.retryInOrder({ request, timeoutMs, startedAtMs, signal }, session, error).then(onReply, onFailed);
       });
     });
   }
@@ -117,7 +117,7 @@ export class Requester {
   }
 
   /** Sends a write that must wait for another write to its key, or that others must wait for. */
-  private async sendInTurn(work: Work): Promise<KvReply> {
+  private async sendInOrder(work: Work): Promise<KvReply> {
     const { request, timeoutMs, signal } = work;
     const leave = await this.order.enter(request, timeoutMs, signal);
     if (leave === undefined) {
@@ -137,7 +137,7 @@ export class Requester {
     }
   }
 
-  private async tryAgainInTurn(work: Work, session: NodeClient, error: DcacheError): Promise<KvReply> {
+  private async retryInOrder(work: Work, session: NodeClient, error: DcacheError): Promise<KvReply> {
     if (!this.mayTryAgain(error, work.request)) throw error;
     const leave = await this.order.enter(work.request, leftMs(work), work.signal);
     if (leave === undefined) throw error;
@@ -309,8 +309,8 @@ export class Round {
   /** Returns the error for the caller: that of the last node that responded, or that no node did. */
   verdict(): DcacheError {
     const answers = this.failures.filter(({ error }) => error.code !== 'UNREACHABLE');
-    const most = Math.max(...answers.map(({ error }) => nodesSeen(error)));
-    const answer = answers.findLast(({ error }) => nodesSeen(error) === most);
+    const max = Math.max(...answers.map(({ error }) => nodesSeen(error)));
+    const answer = answers.findLast(({ error }) => nodesSeen(error) === max);
     if (answer !== undefined) return answer.error;
     const unsafe = this.failures.find(({ error }) => error instanceof UnsafeAddress);
     if (unsafe !== undefined) return unsafe.error;

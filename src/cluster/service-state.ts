@@ -106,10 +106,10 @@ function inSyncAndUp({ positions }: GroupReport, { isUp }: Attendance): number {
 
 /** Returns the nodes that have started to join some group. */
 function recoveringNodes({ groups }: MapReport): readonly Recovering[] {
-  const places = groups.flatMap(({ positions }) => positions);
-  const learners = new Set(places.filter(({ state }) => state === 'joining').map(({ holder }) => holder));
+  const positions = groups.flatMap(({ positions }) => positions);
+  const learners = new Set(positions.filter(({ state }) => state === 'joining').map(({ holder }) => holder));
   return [...learners].sort().map((nodeId) => {
-    const own = places.filter(({ holder }) => holder === nodeId);
+    const own = positions.filter(({ holder }) => holder === nodeId);
     return { nodeId, joining: own.filter(({ state }) => state !== 'in-sync').length, groups: own.length };
   });
 }

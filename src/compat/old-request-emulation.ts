@@ -46,7 +46,7 @@ export async function emulateWithOldRequests(ask: Ask, request: KvRequest, nowMs
       return change(ask, request.key, (before) => {
         const value = added(before ?? undefined, request.delta);
         if (typeof value !== 'string') return value;
-        return { value: fromLatin1(value), tell: (version) => ({ type: 'add', value, version }) };
+        return { value: fromLatin1(value), answerWith: (version) => ({ type: 'add', value, version }) };
       });
     case 'overwrite':
       if (request.value.length === 0) {
@@ -58,7 +58,7 @@ export async function emulateWithOldRequests(ask: Ask, request: KvRequest, nowMs
         const refusal = lengthRefusal(offset + patch.length);
         if (refusal !== undefined) return refusal;
         const value = overwritten(before ?? EMPTY_BYTES, offset, patch);
-        return { value, tell: (version) => ({ type: 'overwrite', valueBytes: value.length, version }) };
+        return { value, answerWith: (version) => ({ type: 'overwrite', valueBytes: value.length, version }) };
       });
     case 'transaction':
       throw new DcacheError('INVALID_ARGUMENT', NOT_YET);
@@ -108,25 +108,25 @@ function expire(ask: Ask, request: RequestOf<'expire'>, nowMs: () => number): Pr
     const before = await askFor(ask, { type: 'inspect', key });
     const { value, version } =
       returnValue === true ? await askFor(ask, { type: 'get', key }) : { value: undefined, version: before.version };
-    const told = value === undefined ? {} : { value };
-    if (!before.found || version === 0) return { type: 'expire', changed: false, applied: false, ...told };
+    const oldValue = value === undefined ? {} : { value };
+    if (!before.found || version === 0) return { type: 'expire', changed: false, applied: false, ...oldValue };
     const now = nowMs();
     const lifetime = asOld(request.lifetime, now);
     const ends = lifetime === 'over' ? now : lifetime.type === 'ttl' ? now + lifetime.ttlMs : Infinity;
     if (!mayEndAt(conditions, before.ttlMs === null ? Infinity : now + before.ttlMs, ends))
-      return { type: 'expire', changed: false, applied: false, ...told };
+      return { type: 'expire', changed: false, applied: false, ...oldValue };
     if (lifetime === 'over') {
       const deleted = await deleteVersion(ask, key, version);
-      return deleted ? { type: 'expire', changed: true, applied: true, ...told } : undefined;
+      return deleted ? { type: 'expire', changed: true, applied: true, ...oldValue } : undefined;
     }
     const { changed } = await askFor(ask, { type: 'expire', key, lifetime });
-    return { type: 'expire', changed, applied: true, ...told };
+    return { type: 'expire', changed, applied: true, ...oldValue };
   });
 }
 
 interface Change {
   readonly value: Uint8Array;
-  readonly tell: (version: number) => KvAnswer;
+  readonly answerWith: (version: number) => KvAnswer;
 }
 
 /** Replaces the value with the result of `next`, keeping its TTL. */
@@ -140,7 +140,7 @@ function change(ask: Ask, key: Uint8Array, next: (value: Uint8Array | null) => C
     const { value } = after;
     const lifetime = { type: 'keep' } as const;
     const { applied, version } = await askFor(ask, { type: 'set', key, value, lifetime, condition, returnOld: false });
-    return applied ? after.tell(version) : undefined;
+    return applied ? after.answerWith(version) : undefined;
   });
 }
 

@@ -64,9 +64,9 @@ export class VersionGate {
       );
     }
     if (missing === undefined && isOversized(request)) {
-      const told = `the request has ${requestBytes(request)} bytes, at most ${LIMITS.maxTransactionBytes} are allowed`;
+      const message = `the request has ${requestBytes(request)} bytes, at most ${LIMITS.maxTransactionBytes} are allowed`;
       return caller.onFailure(
-        new DcacheError('VALUE_TOO_LARGE', `${told}, and ${LARGE_ELEMENTS_NOT_YET}; nothing was changed`),
+        new DcacheError('VALUE_TOO_LARGE', `${message}, and ${LARGE_ELEMENTS_NOT_YET}; nothing was changed`),
       );
     }
     if (missing === undefined) return this.emulate(authContext, request, caller, ask);
@@ -86,12 +86,12 @@ export class VersionGate {
   /** Calls `then` once the cluster has the feature, or after a short timeout. */
   onceEnabled(feature: Feature, then: (isEnabled: boolean) => void): void {
     const startedAtMs = performance.now();
-    const look = (): void => {
+    const check = (): void => {
       const isEnabled = this.deps.features()[feature];
       if (isEnabled || performance.now() - startedAtMs >= RISING_MS) then(isEnabled);
-      else setTimeout(look, POLL_MS);
+      else setTimeout(check, POLL_MS);
     };
-    look();
+    check();
   }
 
   private emulate(authContext: AuthContext, request: KvRequest, caller: Caller<KvAnswer>, ask: Ask): void {

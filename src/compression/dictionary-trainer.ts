@@ -10,10 +10,10 @@
 const GRAM_BYTES = 8;
 export const MIN_VALUES = 10;
 /** The maximum length of a piece, so that a long piece does not rank first because of one good part. */
-const MOST_PIECE_BYTES = 512;
+const MAX_PIECE_BYTES = 512;
 /** The minimum length of a piece. A match costs three bytes, so shorter pieces gain nothing. */
-const LEAST_PIECE_BYTES = 12;
-const MOST_SIEVE_BITS = 22;
+const MIN_PIECE_BYTES = 12;
+const MAX_SIEVE_BITS = 22;
 
 /** A part of a value in which every 8-byte sequence is common. */
 interface Piece {
@@ -26,9 +26,9 @@ interface Piece {
  * Returns a dictionary with the most likely bytes last. It is empty if the values have nothing in common.
  * @param values Distinct values; duplicates would each be counted.
  */
-export function trainDictionary(values: readonly Uint8Array[], mostBytes: number): Uint8Array<ArrayBuffer> {
+export function trainDictionary(values: readonly Uint8Array[], maxBytes: number): Uint8Array<ArrayBuffer> {
   const grams = commonGrams(values);
-  const chosen = choose(piecesOf(values, grams), grams, mostBytes);
+  const chosen = choose(piecesOf(values, grams), grams, maxBytes);
   const dictionary = new Uint8Array(chosen.reduce((sum, { from, end }) => sum + end - from, 0));
   let at = dictionary.length;
   for (const { value, from, end } of chosen) dictionary.set(value.subarray(from, end), (at -= end - from));
@@ -80,7 +80,7 @@ class Sieve {
    *   than filling it.
    */
   constructor(bytes: number) {
-    const bits = Math.min(MOST_SIEVE_BITS, Math.ceil(Math.log2(4 * bytes + 2)));
+    const bits = Math.min(MAX_SIEVE_BITS, Math.ceil(Math.log2(4 * bytes + 2)));
     this.shift = 32 - bits;
     this.counts = new Uint8Array(1 << bits);
     this.last = new Int32Array(1 << bits).fill(-1);
@@ -173,8 +173,8 @@ class GramTable {
 function piecesOf(values: readonly Uint8Array[], grams: GramTable): Piece[] {
   const pieces = new Map<string, Piece>();
   const keep = (value: Uint8Array, from: number, end: number): void => {
-    for (let at = from; end - at >= LEAST_PIECE_BYTES; at += MOST_PIECE_BYTES) {
-      const piece = { value, from: at, end: Math.min(end, at + MOST_PIECE_BYTES) };
+    for (let at = from; end - at >= MIN_PIECE_BYTES; at += MAX_PIECE_BYTES) {
+      const piece = { value, from: at, end: Math.min(end, at + MAX_PIECE_BYTES) };
       pieces.set(Buffer.from(value.buffer, value.byteOffset + at, piece.end - at).toString('latin1'), piece);
     }
   };
@@ -203,7 +203,7 @@ function worthOf({ value, from, end }: Piece, grams: GramTable): number {
 }
 
 /** Chooses pieces, best first. Content that a piece shares with better ones no longer counts. */
-function choose(pieces: readonly Piece[], grams: GramTable, mostBytes: number): Piece[] {
+function choose(pieces: readonly Piece[], grams: GramTable, maxBytes: number): Piece[] {
   const queue = new Queue(pieces.map((piece) => ({ piece, worth: worthOf(piece, grams) })));
   const chosen: Piece[] = [];
   let bytes = 0;
@@ -216,7 +216,7 @@ function choose(pieces: readonly Piece[], grams: GramTable, mostBytes: number): 
       continue;
     }
     const length = piece.end - piece.from;
-    if (bytes + length > mostBytes) break;
+    if (bytes + length > maxBytes) break;
     bytes += length;
     chosen.push(piece);
     eachGram(piece.value.subarray(piece.from, piece.end), (low, high) => grams.cover(low, high));

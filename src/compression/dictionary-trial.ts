@@ -10,6 +10,7 @@ export interface TrialJob {
   readonly values: readonly Uint8Array[];
   /** The dictionary in use, or undefined if there is none. */
   readonly present: Uint8Array | undefined;
+  /** Running nodes of earlier releases send this name, also after their package has been replaced. */
   readonly mostBytes: number;
 }
 
@@ -20,11 +21,11 @@ export interface Trial {
   readonly presentShare: number;
 }
 
-export function tryDictionary({ values, present, mostBytes }: TrialJob): Trial {
+export function tryDictionary({ values, present, mostBytes: maxBytes }: TrialJob): Trial {
   const different = [...new Map(values.map((value) => [Buffer.from(value).toString('latin1'), value])).values()];
   const dictionary = trainDictionary(
     different.filter((_, i) => i % 2 === 0),
-    mostBytes,
+    maxBytes,
   );
   const others = different.filter((_, i) => i % 2 === 1);
   return {

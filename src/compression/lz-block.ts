@@ -17,9 +17,9 @@ const MIN_MATCH = 4;
 const LAST_LITERALS = 5;
 /** No match starts within this many bytes of the end. */
 const MATCH_MARGIN = 12;
-const MOST_OFFSET = 65_535;
+const MAX_OFFSET = 65_535;
 /** The maximum dictionary size. Anything more would be out of reach of the first byte of a value. */
-export const MAX_DICTIONARY_BYTES = MOST_OFFSET;
+export const MAX_DICTIONARY_BYTES = MAX_OFFSET;
 
 const DICTIONARY_HASH_BITS = 15;
 const VALUE_HASH_BITS = 12;
@@ -29,10 +29,10 @@ const VALUE_HASH_BITS = 12;
  */
 const GOOD_MATCH = 16;
 /**
- * After 2^PATIENCE_BITS positions without a match, only every second position is examined, and so on. Incompressible
+ * After 2^SKIP_SHIFT positions without a match, only every second position is examined, and so on. Incompressible
  * data therefore costs little.
  */
-const PATIENCE_BITS = 5;
+const SKIP_SHIFT = 5;
 /** Below this length, a loop copies faster than a call into the engine. */
 const COPY_BY_LOOP = 32;
 
@@ -56,12 +56,12 @@ function wordAt(bytes: Uint8Array, at: number): number {
 export class PreparedDictionary {
   readonly bytes: Uint8Array;
   /** For each hash, the offset after the last four bytes that have it, or 0 if there are none. */
-  readonly places = new Uint16Array(1 << DICTIONARY_HASH_BITS);
+  readonly positions = new Uint16Array(1 << DICTIONARY_HASH_BITS);
 
   constructor(bytes: Uint8Array) {
     this.bytes = bytes.subarray(Math.max(0, bytes.length - MAX_DICTIONARY_BYTES));
     for (let at = 0; at + MIN_MATCH <= this.bytes.length; at++) {
-      this.places[hashOf(wordAt(this.bytes, at), DICTIONARY_HASH_BITS)] = at + 1;
+      this.positions[hashOf(wordAt(this.bytes, at), DICTIONARY_HASH_BITS)] = at + 1;
     }
   }
 }
@@ -79,7 +79,7 @@ let base = 1;
  */
 export function writeBlock(
   value: Uint8Array,
-  { bytes: dictionary, places }: PreparedDictionary,
+  { bytes: dictionary, positions }: PreparedDictionary,
   target: Uint8Array,
   start: number,
 ): number {
@@ -96,7 +96,7 @@ export function writeBlock(
   let cursor = start;
   let anchor = 0;
   let at = 0;
-  let misses = 1 << PATIENCE_BITS;
+  let misses = 1 << SKIP_SHIFT;
   while (at <= limit) {
     const word = wordAt(value, at);
     const slot = hashOf(word, VALUE_HASH_BITS);
@@ -104,26 +104,26 @@ export function writeBlock(
     recent[slot] = origin + at;
     let matched = 0;
     let offset = 0;
-    if (before >= 0 && at - before <= MOST_OFFSET && wordAt(value, before) === word) {
+    if (before >= 0 && at - before <= MAX_OFFSET && wordAt(value, before) === word) {
       let end = at + MIN_MATCH;
       for (let from = before + MIN_MATCH; end < matchEnd && value[end] === value[from]; from++) end++;
       matched = end - at;
       offset = at - before;
     }
     if (matched < GOOD_MATCH) {
-      const place = places[hashOf(word, DICTIONARY_HASH_BITS)]! - 1;
-      if (place >= 0 && at + reach - place <= MOST_OFFSET && wordAt(dictionary, place) === word) {
+      const position = positions[hashOf(word, DICTIONARY_HASH_BITS)]! - 1;
+      if (position >= 0 && at + reach - position <= MAX_OFFSET && wordAt(dictionary, position) === word) {
         let end = at + MIN_MATCH;
-        for (let from = place + MIN_MATCH; end < matchEnd && from < reach && value[end] === dictionary[from]; from++)
+        for (let from = position + MIN_MATCH; end < matchEnd && from < reach && value[end] === dictionary[from]; from++)
           end++;
         if (end - at > matched) {
           matched = end - at;
-          offset = at + reach - place;
+          offset = at + reach - position;
         }
       }
     }
     if (matched === 0) {
-      at += misses++ >>> PATIENCE_BITS;
+      at += misses++ >>> SKIP_SHIFT;
       continue;
     }
     // The match may extend backwards over skipped bytes.
@@ -149,7 +149,7 @@ export function writeBlock(
     if (rest >= 15) cursor = writeRest(target, cursor, rest - 15);
     at += matched;
     anchor = at;
-    misses = 1 << PATIENCE_BITS;
+    misses = 1 << SKIP_SHIFT;
     if (at <= limit) recent[hashOf(wordAt(value, at - 2), VALUE_HASH_BITS)] = origin + at - 2;
   }
   const literals = length - anchor;

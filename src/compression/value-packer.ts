@@ -11,11 +11,11 @@ import { InvariantViolation } from '../base/assert.js';
 import { maxBlockBytes, PreparedDictionary, readBlock, writeBlock } from './lz-block.js';
 
 /** The minimum length to compress. For shorter values the gain is negligible next to the record overhead. */
-const LEAST_BYTES = 64;
+const MIN_BYTES = 64;
 /** The maximum length to compress. Longer values would delay other requests. */
 export const MAX_PACKED_VALUE_BYTES = 64 * 1024;
 /** A value stays uncompressed if its compressed form exceeds this share of its length. */
-const MOST_SHARE = 0.9;
+const MAX_SHARE = 0.9;
 const HEADER_BYTES = 8;
 
 /** A dictionary with its number, which is never reused. */
@@ -64,14 +64,14 @@ export class ValuePacker {
 
   /**
    * Returns the compressed value in its own memory, or undefined if the value is better left uncompressed.
-   * @param mostBytes The maximum compressed size, which is what fits in a record.
+   * @param maxBytes The maximum compressed size, which is what fits in a record.
    */
-  pack(value: Uint8Array, mostBytes: number): Uint8Array | undefined {
+  pack(value: Uint8Array, maxBytes: number): Uint8Array | undefined {
     const dictionary = this.dictionaries.get(this.openNumber);
     const { length } = value;
     if (dictionary === undefined || !isWorthPacking(length) || isPackedAlready(value)) return undefined;
-    const most = HEADER_BYTES + maxBlockBytes(length);
-    if (this.scratch.length < most) this.scratch = new Uint8Array(2 * most);
+    const max = HEADER_BYTES + maxBlockBytes(length);
+    if (this.scratch.length < max) this.scratch = new Uint8Array(2 * max);
     const { scratch } = this;
     const end = writeBlock(
       value,
@@ -79,7 +79,7 @@ export class ValuePacker {
       scratch,
       writeVarint(scratch, writeVarint(scratch, 0, this.openNumber), length),
     );
-    return end > Math.min(mostBytes, length * MOST_SHARE) ? undefined : scratch.slice(0, end);
+    return end > Math.min(maxBytes, length * MAX_SHARE) ? undefined : scratch.slice(0, end);
   }
 
   /**
@@ -99,7 +99,7 @@ export class ValuePacker {
 
 /** Returns whether a value is worth compressing, judging by its length alone. */
 export function isWorthPacking(valueBytes: number): boolean {
-  return valueBytes >= LEAST_BYTES && valueBytes <= MAX_PACKED_VALUE_BYTES;
+  return valueBytes >= MIN_BYTES && valueBytes <= MAX_PACKED_VALUE_BYTES;
 }
 
 /** Returns the dictionary number of the compressed value at `start`. */

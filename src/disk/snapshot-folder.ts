@@ -58,14 +58,14 @@ export class SnapshotFolder implements SnapshotFiles {
         yield new Uint8Array(part);
       }
     } catch (error) {
-      throw new DcacheError('DATA_CORRUPT', `the snapshot ${path} cannot be read: ${reasonOf(error)}; ${WAY_OUT}`, {
+      throw new DcacheError('DATA_CORRUPT', `the snapshot ${path} cannot be read: ${reasonOf(error)}; ${REMEDY}`, {
         cause: error,
       });
     }
     if (bytes !== file.bytes || checksum !== file.checksum) {
       throw new DcacheError(
         'DATA_CORRUPT',
-        `the snapshot ${path} is damaged (${bytes} of ${file.bytes} bytes, checksum ${checksum === file.checksum ? 'right' : 'wrong'}); ${WAY_OUT}`,
+        `the snapshot ${path} is damaged (${bytes} of ${file.bytes} bytes, checksum ${checksum === file.checksum ? 'right' : 'wrong'}); ${REMEDY}`,
       );
     }
   }
@@ -84,7 +84,7 @@ export class SnapshotFolder implements SnapshotFiles {
   }
 }
 
-const WAY_OUT = 'stop the node, remove its data directory and start it again: it rejoins and resyncs from its peers';
+const REMEDY = 'stop the node, remove its data directory and start it again: it rejoins and resyncs from its peers';
 
 class FileWriter implements SnapshotWriter {
   private readonly folder: string;

@@ -98,8 +98,8 @@ export class ValueFolder implements ValueDisk {
   writeJournal(number: number, offset: number, frame: Uint8Array): Promise<void> {
     return this.inLine('journal', async () => {
       const journal = this.journal?.number === number ? this.journal : await this.openJournal(number);
-      const makesRoom = offset + frame.length > journal.length && frame.length < SMALL_FRAME_BYTES;
-      const bytes = makesRoom ? Buffer.concat([frame], frame.length + ZEROS_AHEAD_BYTES) : frame;
+      const preallocates = offset + frame.length > journal.length && frame.length < SMALL_FRAME_BYTES;
+      const bytes = preallocates ? Buffer.concat([frame], frame.length + ZEROS_AHEAD_BYTES) : frame;
       await writeAll(journal.file, bytes, offset);
       if (FLUSHED === undefined) await journal.file.datasync();
       journal.length = Math.max(journal.length, offset + bytes.length);

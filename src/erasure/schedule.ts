@@ -132,17 +132,17 @@ function emitMoves(
     if (signal < inputs) return signal;
     const end = lastHeir(signal);
     if (end < inputs + outputs) return end;
-    let place = scratchOf.get(end);
-    if (place === undefined) {
-      place = freeScratch.pop() ?? inputs + outputs + scratchPackets++;
-      scratchOf.set(end, place);
+    let slot = scratchOf.get(end);
+    if (slot === undefined) {
+      slot = freeScratch.pop() ?? inputs + outputs + scratchPackets++;
+      scratchOf.set(end, slot);
     }
-    return place;
+    return slot;
   };
   const release = (signal: number): void => {
     usesLeft[signal] = (usesLeft[signal] ?? 0) - 1;
-    const place = scratchOf.get(signal);
-    if (usesLeft[signal] === 0 && place !== undefined) freeScratch.push(place);
+    const slot = scratchOf.get(signal);
+    if (usesLeft[signal] === 0 && slot !== undefined) freeScratch.push(slot);
   };
 
   const moves: Move[] = [];

@@ -60,8 +60,8 @@ class AddressResolver implements experimental.Resolver {
     try {
       const addresses = isIP(host) > 0 ? [{ address: host }] : await hostNames.resolve(host);
       // grpc-js passes these to `net.connect`, which honours the signal.
-      const places = addresses.map(({ address }) => ({ host: address, port, signal }));
-      return experimental.statusOrFromValue(places.map((place) => ({ addresses: [place] })));
+      const targets = addresses.map(({ address }) => ({ host: address, port, signal }));
+      return experimental.statusOrFromValue(targets.map((address) => ({ addresses: [address] })));
     } catch (error) {
       const details = `${path} has no address: ${reasonOf(error)}`;
       return experimental.statusOrFromError({ code: status.UNAVAILABLE, details, metadata: new Metadata() });

@@ -154,15 +154,15 @@ export function waitUntilReady(client: Client, address: string, timeoutMs: numbe
         else end(new SilentAddress(address, timeoutMs));
       }, ms);
     };
-    const look = (): void => {
+    const check = (): void => {
       if (timer === undefined) return;
       const state = channel.getConnectivityState(true);
       if (state === connectivityState.READY) end();
       else if (state === connectivityState.TRANSIENT_FAILURE || state === connectivityState.SHUTDOWN)
         end(whyUnsafe(client, address) ?? new DcacheError('UNREACHABLE', `no node is reachable at ${address}`));
-      else channel.watchConnectivityState(state, Infinity, look);
+      else channel.watchConnectivityState(state, Infinity, check);
     };
     wait(timeoutMs);
-    look();
+    check();
   });
 }

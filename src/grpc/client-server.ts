@@ -405,7 +405,7 @@ function writeActivity(activity: NodeActivity): NodeActivityResponse {
   };
 }
 
-const TELL_MS = 200;
+const PROGRESS_INTERVAL_MS = 200;
 
 /**
  * Serves the Scrub call of the Cluster service: starts a scrub of this node and streams its progress until it finishes.
@@ -420,13 +420,13 @@ function serveScrub(admin: ClusterAdmin, call: ServerWritableStream<ScrubRequest
     call.emit('error', toGrpcStatus(asDcacheError(error)));
     return;
   }
-  const tell = (progress: ScrubProgress, done: boolean): void => void call.write({ ...progress, done });
-  const timer = setInterval(() => tell(run.progress, false), TELL_MS);
+  const send = (progress: ScrubProgress, done: boolean): void => void call.write({ ...progress, done });
+  const timer = setInterval(() => send(run.progress, false), PROGRESS_INTERVAL_MS);
   for (const end of ['cancelled', 'close', 'error']) call.on(end, () => clearInterval(timer));
   run.done.then(
     (progress) => {
       clearInterval(timer);
-      tell(progress, true);
+      send(progress, true);
       call.end();
     },
     (error: unknown) => call.emit('error', toGrpcStatus(asDcacheError(error))),

@@ -73,7 +73,7 @@ function endsCall(call: { emit(event: 'error', status: object): boolean }): (err
 }
 
 /** The polling interval for a watched health status. */
-const LOOK_MS = 500;
+const CHECK_INTERVAL_MS = 500;
 const { SERVING, NOT_SERVING, SERVICE_UNKNOWN } = HealthCheckResponse_ServingStatus;
 
 /**
@@ -91,16 +91,16 @@ function checkHealth(cache: RpcServer, request: Buffer): Buffer {
 /** Sends a service's status immediately and after each change, until the caller disconnects. */
 function watchHealth(cache: RpcServer, call: ServerWritableStream<Buffer, Buffer>): void {
   const { service } = decodeRequest(HealthCheckRequest, call.request);
-  let told: HealthCheckResponse_ServingStatus | undefined;
-  const look = (): void => {
+  let reported: HealthCheckResponse_ServingStatus | undefined;
+  const check = (): void => {
     const status = statusOf(cache, service);
-    if (status === told) return;
-    told = status;
+    if (status === reported) return;
+    reported = status;
     call.write(encode(status));
   };
-  const timer = setInterval(look, LOOK_MS);
+  const timer = setInterval(check, CHECK_INTERVAL_MS);
   for (const end of ['cancelled', 'close', 'error']) call.on(end, () => clearInterval(timer));
-  look();
+  check();
 }
 
 /**

@@ -177,9 +177,9 @@ async function reply(request: IncomingMessage, options: HttpServerOptions): Prom
   const isOpen = options.access?.isOpen !== false;
   if (isOpen && options.showsKeysToUsersOnly === true) return json(403, { error: NO_USERS_YET });
   if (isOpen && !isOwnName(request.headers.host, options.hostNames ?? [])) {
-    const way = 'use its IP address, or create users (dcache user set)';
+    const remedy = 'use its IP address, or create users (dcache user set)';
     return json(403, {
-      error: `without authentication, a node does not expose keys under an unknown host name: ${way}`,
+      error: `without authentication, a node does not expose keys under an unknown host name: ${remedy}`,
     });
   }
   const question = await readQuestion(request);

@@ -7,12 +7,12 @@ import { CompileError } from './syntax.js';
 import { LuaTable, isTruthy, LuaError, NOTHING, toNumber, typeOf, type Value, type Values } from './values.js';
 
 /** Lua's own limit. */
-const MOST_RESULTS = 8_000;
+const MAX_RESULTS = 8_000;
 const PROTECT_STEPS = 10;
 /** The cost in steps of throwing and catching an error. */
 const ERROR_STEPS = 50;
 const COMPILE_STEPS = 500;
-const COMPILE_STEPS_A_BYTE = 10;
+const COMPILE_STEPS_PER_BYTE = 10;
 /** The memory that one byte of source takes once compiled. */
 const COMPILED_BYTES = 64;
 
@@ -51,7 +51,7 @@ function messageIn(value: Value): Value {
 function load(args: Arguments, text: string): Values {
   try {
     if (text.startsWith('\x1b')) throw new CompileError(1, 'attempt to load a compiled chunk');
-    args.machine.step(COMPILE_STEPS + text.length * COMPILE_STEPS_A_BYTE);
+    args.machine.step(COMPILE_STEPS + text.length * COMPILE_STEPS_PER_BYTE);
     args.machine.make(text.length * COMPILED_BYTES);
     return [finished(compile(args.machine, text))];
   } catch (error) {
@@ -85,8 +85,8 @@ export const BASE_LIBRARY: Readonly<Record<string, Builtin>> = {
     const [message] = args.values;
     const level = args.integer(1, 1);
     const where = typeof message === 'string' || typeof message === 'number' ? args.machine.where(level) : '';
-    const told = level > 0 && where !== '' ? where + args.text(0) : message;
-    throw new LuaError(told, args.machine.line);
+    const detail = level > 0 && where !== '' ? where + args.text(0) : message;
+    throw new LuaError(detail, args.machine.line);
   },
   gcinfo: () => [64, 0],
   getmetatable(args) {
@@ -164,7 +164,7 @@ export const BASE_LIBRARY: Readonly<Record<string, Builtin>> = {
     const list = args.table(0);
     const from = args.integer(1, 1);
     const to = args.integer(2, list.length);
-    if (to - from >= MOST_RESULTS) throw args.machine.error('too many results to unpack');
+    if (to - from >= MAX_RESULTS) throw args.machine.error('too many results to unpack');
     args.machine.pass(Math.max(to - from, 0));
     const values: Value[] = [];
     for (let at = from; at <= to; at++) values.push(list.get(at));

@@ -157,10 +157,10 @@ class Compiler {
         return using(yield* expressions.all([node.call]), []);
       case 'local-function': {
         const assign = this.declare(node.name, node.line);
-        const place = expressions.scope.find(node.name);
+        const location = expressions.scope.find(node.name);
         const make = yield* this.functionOf(node.made);
-        if (place?.in === 'cells') {
-          const { at } = place;
+        if (location?.in === 'cells') {
+          const { at } = location;
           // Job-queue scripts begin with dozens of these.
           return (frame) => {
             const cell: Cell = (frame.cells[at] = { value: undefined });
@@ -168,7 +168,7 @@ class Compiler {
             return undefined;
           };
         }
-        const setAgain = place === undefined ? assign : expressions.assign(place);
+        const setAgain = location === undefined ? assign : expressions.assign(location);
         return (frame) => {
           // The local exists before the closure is created, so that it can recurse.
           assign(frame, undefined);
@@ -222,17 +222,17 @@ class Compiler {
   }
 
   private *assignment({ targets, values }: StatementOf<'assign'>): Paced<Execute> {
-    const places: Target[] = [];
-    for (const target of targets) places.push(yield* this.target(target));
-    const [first] = places;
+    const resolvers: Target[] = [];
+    for (const target of targets) resolvers.push(yield* this.target(target));
+    const [first] = resolvers;
     const [value] = values;
-    if (first !== undefined && value !== undefined && places.length === 1 && values.length === 1) {
+    if (first !== undefined && value !== undefined && resolvers.length === 1 && values.length === 1) {
       const one = yield* this.expressions.one(value);
       return (frame) => void first(frame)(one(frame));
     }
     const all = yield* this.expressions.all(values);
     return (frame) => {
-      const sets = places.map((place) => place(frame));
+      const sets = resolvers.map((location) => location(frame));
       const given = all(frame);
       for (let i = sets.length - 1; i >= 0; i--) sets[i]?.(given[i]);
       return undefined;
@@ -245,9 +245,9 @@ class Compiler {
     const { line } = node;
     if (node.type === 'name') {
       const { name } = node;
-      const place = expressions.scope.find(name);
-      if (place !== undefined) {
-        const assign = expressions.assign(place);
+      const location = expressions.scope.find(name);
+      if (location !== undefined) {
+        const assign = expressions.assign(location);
         return (frame) => (value) => assign(frame, value);
       }
       return () => (value) => {
@@ -354,8 +354,8 @@ class Compiler {
   }
 }
 
-function cellAt(frame: Frame, place: VariableLocation | undefined): Cell {
-  return (place && (place.in === 'kept' ? frame.kept : frame.cells)[place.at]) ?? { value: undefined };
+function cellAt(frame: Frame, location: VariableLocation | undefined): Cell {
+  return (location && (location.in === 'kept' ? frame.kept : frame.cells)[location.at]) ?? { value: undefined };
 }
 
 /** Builds a statement that assigns the results of `values`. */

@@ -3,7 +3,7 @@
  * as code.
  */
 import { assertNever } from '../base/assert.js';
-import { ITEMS_A_PIECE, type Paced } from '../base/paced.js';
+import { ITEMS_PER_PIECE, type Paced } from '../base/paced.js';
 import { calculate, remainder, type Machine } from './machine.js';
 import type { Invoke, Replay } from './replay.js';
 import type { Frame, VariableLocation, Scope } from './scope.js';
@@ -62,7 +62,7 @@ export class Expressions {
 
   /** Runs `work` one nesting level deeper. */
   *nested<Result>(work: Paced<Result>): Paced<Result> {
-    if (++this.nodes % ITEMS_A_PIECE === 0) yield;
+    if (++this.nodes % ITEMS_PER_PIECE === 0) yield;
     this.steps += PART_STEPS;
     this.level++;
     this.scope.levels = Math.max(this.scope.levels, this.level);
@@ -113,8 +113,8 @@ export class Expressions {
   nameOf(node: Expression): string {
     switch (node.type) {
       case 'name': {
-        const place = this.scope.find(node.name);
-        const kind = place === undefined ? 'global' : place.in === 'kept' ? 'upvalue' : 'local';
+        const location = this.scope.find(node.name);
+        const kind = location === undefined ? 'global' : location.in === 'kept' ? 'upvalue' : 'local';
         return `${kind} '${node.name}'`;
       }
       case 'index':
@@ -214,8 +214,8 @@ export class Expressions {
 
   private variable({ name, line }: ExpressionOf<'name'>): Evaluate {
     const { machine } = this;
-    const place = this.scope.find(name);
-    if (place === undefined) {
+    const location = this.scope.find(name);
+    if (location === undefined) {
       const { globals } = machine;
       return () => {
         const value = globals.get(name);
@@ -224,9 +224,9 @@ export class Expressions {
         return machine.index(globals, name);
       };
     }
-    const { at } = place;
-    if (place.in === 'locals') return (frame) => frame.locals[at];
-    return place.in === 'cells' ? (frame) => frame.cells[at]?.value : (frame) => frame.kept[at]?.value;
+    const { at } = location;
+    if (location.in === 'locals') return (frame) => frame.locals[at];
+    return location.in === 'cells' ? (frame) => frame.cells[at]?.value : (frame) => frame.kept[at]?.value;
   }
 
   private *index({ base, key, line }: ExpressionOf<'index'>): Paced<Evaluate> {

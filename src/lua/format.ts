@@ -3,11 +3,11 @@ import type { Arguments } from './arguments.js';
 import { exponential, fixed, general, stepsToWrite } from './number-text.js';
 
 const DIRECTIVE = /%([-+ #0]*)(\d*)(?:\.(\d*))?(.?)/gs;
-const MOST_DIGITS = 99;
+const MAX_DIGITS = 99;
 const INT64 = 64;
 const DIRECTIVE_STEPS = 8;
 /** The number of digits written per step. */
-const DIGITS_A_STEP = 2;
+const DIGITS_PER_STEP = 2;
 
 interface Directive {
   readonly flags: string;
@@ -26,7 +26,7 @@ export function format(args: Arguments): string {
       if (flags.length > 5) throw args.machine.error('invalid format (repeated flags)');
       at++;
       args.machine.step(DIRECTIVE_STEPS);
-      const precision = digits === undefined ? undefined : Math.min(Number(digits), MOST_DIGITS);
+      const precision = digits === undefined ? undefined : Math.min(Number(digits), MAX_DIGITS);
       const value = valueOf(args, at, kind, { flags, precision });
       args.machine.make(value.length);
       return padded(value, kind, flags, Number(width), precision);
@@ -61,7 +61,7 @@ function valueOf(args: Arguments, at: number, kind: string, { flags, precision }
     case 'g':
     case 'G': {
       const number = args.number(at);
-      args.machine.step(stepsToWrite(number) + (precision ?? 0) / DIGITS_A_STEP);
+      args.machine.step(stepsToWrite(number) + (precision ?? 0) / DIGITS_PER_STEP);
       const write = { e: exponential, f: fixed, g: general }[kind.toLowerCase() as 'e' | 'f' | 'g'];
       const written = write(number, precision ?? 6, isExact);
       // With the flag # there is always a point.

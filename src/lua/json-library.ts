@@ -9,7 +9,7 @@ import { LuaTable, NULL, typeOf, type Value } from './values.js';
 
 const VALUE_STEPS = 12;
 /** The number of characters written per step. */
-const LETTERS_A_STEP = 8;
+const LETTERS_PER_STEP = 8;
 const ESCAPES: Readonly<Record<string, string>> = {
   '"': '\\"',
   '\\': '\\\\',
@@ -80,7 +80,7 @@ function numberText(machine: Machine, { encodesInvalid, precision }: JsonSetting
 
 function escaped(machine: Machine, text: string): string {
   machine.make(text.length);
-  machine.step(text.length / LETTERS_A_STEP);
+  machine.step(text.length / LETTERS_PER_STEP);
   return text.replace(
     // eslint-disable-next-line no-control-regex -- they are what is escaped
     /["\\/\x00-\x1f\x7f]/g,
@@ -90,17 +90,17 @@ function escaped(machine: Machine, text: string): string {
 
 /** Returns the array length of a table with only integer keys, and otherwise 0. */
 function* listLength(machine: Machine, settings: JsonSettings, table: LuaTable): Paced<number> {
-  let [most, count] = [0, 0];
+  let [max, count] = [0, 0];
   for (let entry = table.next(undefined); entry; entry = table.next(entry[0])) {
     machine.step();
     const [key] = entry;
     if (typeof key !== 'number' || !Number.isInteger(key) || key < 1) return 0;
-    most = Math.max(most, key);
+    max = Math.max(max, key);
     count++;
     if (machine.isPauseDue) yield;
   }
   const { convertsSparse, sparseRatio, sparseSafe } = settings;
-  if (sparseRatio === 0 || most <= count * sparseRatio || most <= sparseSafe) return most;
+  if (sparseRatio === 0 || max <= count * sparseRatio || max <= sparseSafe) return max;
   if (convertsSparse) return 0;
   throw machine.error('Cannot serialise table: excessively sparse array');
 }

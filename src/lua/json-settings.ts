@@ -34,13 +34,13 @@ export function usualSettings(): JsonSettings {
   };
 }
 
-const MOST = 2 ** 31 - 1;
+const MAX_INT32 = 2 ** 31 - 1;
 
 /** Reads an integer argument, or returns the current setting if it is omitted. */
-function whole(args: Arguments, at: number, now: number, least: number, most = MOST): number {
+function whole(args: Arguments, at: number, now: number, min: number, max = MAX_INT32): number {
   if (args.values[at] === undefined) return now;
   const value = args.integer(at);
-  if (value < least || value > most) throw args.fault(0, `expected integer between ${least} and ${most}`);
+  if (value < min || value > max) throw args.fault(0, `expected integer between ${min} and ${max}`);
   return value;
 }
 

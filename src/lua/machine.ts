@@ -37,18 +37,18 @@ export interface Bounds {
 }
 
 /** The number of bytes processed per step. */
-const BYTES_A_STEP = 64;
+const BYTES_PER_STEP = 64;
 /** The costs of operations that take longer than one step. */
 const CALL_STEPS = 5;
 const READ_NUMBER_STEPS = 3;
 /** The number of characters compared per step. */
-const COMPARED_A_STEP = 1_024;
+const COMPARED_PER_STEP = 1_024;
 /** The number of arguments and results passed per step. */
-const VALUES_A_STEP = 4;
+const VALUES_PER_STEP = 4;
 const FIELD_BYTES = 64;
 /** The maximum total nesting depth across all active calls, chosen to fit the JavaScript stack. */
-const MOST_LEVELS = 1_800;
-const MOST_STRING_BYTES = 128 * 1024 * 1024;
+const MAX_LEVELS = 1_800;
+const MAX_STRING_BYTES = 128 * 1024 * 1024;
 const LARGE_BYTES = 1024 * 1024;
 const MAX_CHARGED_BYTES = 8 * LARGE_BYTES;
 const MAX_ROPE_BYTES = 16 * 1024;
@@ -137,11 +137,11 @@ export class Machine {
 
   /** Returns the result of a pausable library function, which pauses after each of its pieces. */
   inPieces(pieces: Iterator<undefined, Values>): Values {
-    const goOn = (): Values | Paused => {
+    const proceed = (): Values | Paused => {
       const next = pieces.next();
-      return next.done === true ? next.value : new Paused(goOn);
+      return next.done === true ? next.value : new Paused(proceed);
     };
-    const outcome = goOn();
+    const outcome = proceed();
     if (!(outcome instanceof Paused)) return outcome;
     this.paused = outcome;
     return NOTHING;
@@ -172,11 +172,11 @@ export class Machine {
 
   /** Charges for one native pass over this many bytes. It cannot be divided, so it always fits in a time slice. */
   scan(bytes: number): void {
-    this.step((this.isPausable ? Math.min(bytes, MAX_CHARGED_BYTES) : bytes) / BYTES_A_STEP);
+    this.step((this.isPausable ? Math.min(bytes, MAX_CHARGED_BYTES) : bytes) / BYTES_PER_STEP);
   }
 
   checkLength(bytes: number): void {
-    if (bytes > MOST_STRING_BYTES) throw this.error('string length overflow');
+    if (bytes > MAX_STRING_BYTES) throw this.error('string length overflow');
   }
 
   /**
@@ -196,7 +196,7 @@ export class Machine {
 
   /** Charges for passing this many values one by one. */
   pass(count: number): void {
-    this.step(count / VALUES_A_STEP);
+    this.step(count / VALUES_PER_STEP);
   }
 
   /**
@@ -205,10 +205,10 @@ export class Machine {
    * @param steps The cost of the function's body.
    */
   enter(levels: number, count: number, steps: number): void {
-    this.step(CALL_STEPS + count / VALUES_A_STEP + steps);
+    this.step(CALL_STEPS + count / VALUES_PER_STEP + steps);
     this.levels += levels;
     this.calls.push(this.line);
-    if (this.levels > MOST_LEVELS) throw this.error('stack overflow');
+    if (this.levels > MAX_LEVELS) throw this.error('stack overflow');
   }
 
   leave(levels: number): void {
@@ -250,7 +250,7 @@ export class Machine {
       const handler = this.metatableOf(target)?.get('__index');
       if (handler === undefined) {
         if (target instanceof LuaTable) return undefined;
-        throw this.error(`attempt to index ${told(name, target)}`);
+        throw this.error(`attempt to index ${describeValue(name, target)}`);
       }
       if (typeof handler === 'function') return handler([target, key])[0];
       target = handler;
@@ -266,7 +266,7 @@ export class Machine {
         return this.setRaw(target, key, value);
       }
       if (handler === undefined) {
-        throw this.error(`attempt to index ${told(name, target)}`);
+        throw this.error(`attempt to index ${describeValue(name, target)}`);
       }
       if (typeof handler === 'function') return void handler([target, key, value]);
       target = handler;
@@ -292,7 +292,7 @@ export class Machine {
   private functionOf(callee: Value, name: string): LuaFunction {
     const handler = this.metatableOf(callee)?.get('__call');
     if (typeof handler === 'function') return handler;
-    throw this.error(`attempt to call ${told(name, callee)}`);
+    throw this.error(`attempt to call ${describeValue(name, callee)}`);
   }
 
   /**
@@ -306,7 +306,7 @@ export class Machine {
     const handler = this.metatableOf(left)?.get(event) ?? this.metatableOf(right)?.get(event);
     if (handler !== undefined) return this.call(handler, [left, right])[0];
     const [culprit, name] = a === undefined ? [left, names[0]] : [right, names[1]];
-    throw this.error(`attempt to perform arithmetic on ${told(name, culprit)}`);
+    throw this.error(`attempt to perform arithmetic on ${describeValue(name, culprit)}`);
   }
 
   concat(left: Value, right: Value, names: readonly [string, string] = ['', '']): Value {
@@ -318,7 +318,7 @@ export class Machine {
     const handler = this.metatableOf(left)?.get('__concat') ?? this.metatableOf(right)?.get('__concat');
     if (handler !== undefined) return this.call(handler, [left, right])[0];
     const [culprit, name] = a === undefined ? [left, names[0]] : [right, names[1]];
-    throw this.error(`attempt to concatenate ${told(name, culprit)}`);
+    throw this.error(`attempt to concatenate ${describeValue(name, culprit)}`);
   }
 
   equals(left: Value, right: Value): boolean {
@@ -356,7 +356,7 @@ export class Machine {
   lengthOf(value: Value, name = ''): number {
     if (typeof value === 'string') return value.length;
     if (value instanceof LuaTable) return value.length;
-    throw this.error(`attempt to get length of ${told(name, value)}`);
+    throw this.error(`attempt to get length of ${describeValue(name, value)}`);
   }
 
   /** Converts a value as `tostring` does. */
@@ -375,7 +375,7 @@ export class Machine {
   }
 
   private compareTexts(left: string, right: string): void {
-    this.step(Math.min(left.length, right.length) / COMPARED_A_STEP);
+    this.step(Math.min(left.length, right.length) / COMPARED_PER_STEP);
   }
 
   private compare(event: string, left: Value, right: Value): boolean | undefined {
@@ -420,7 +420,7 @@ export function calculate(event: string, a: number, b: number): number {
   }
 }
 
-function told(name: string, value: Value): string {
+function describeValue(name: string, value: Value): string {
   return name === '' ? `a ${typeOf(value)} value` : `${name} (a ${typeOf(value)} value)`;
 }
 

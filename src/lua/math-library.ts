@@ -69,8 +69,8 @@ export function mathLibrary(random: Random): Readonly<Record<string, Builtin>> {
     mod: modulo,
     frexp: (args) => frexp(args.number(0)),
     ldexp: (args) => [args.number(0) * 2 ** args.integer(1)],
-    max: (args) => [args.values.reduce((most: number, _, i) => Math.max(most, args.number(i)), args.number(0))],
-    min: (args) => [args.values.reduce((least: number, _, i) => Math.min(least, args.number(i)), args.number(0))],
+    max: (args) => [args.values.reduce((max: number, _, i) => Math.max(max, args.number(i)), args.number(0))],
+    min: (args) => [args.values.reduce((min: number, _, i) => Math.min(min, args.number(i)), args.number(0))],
     modf(args) {
       const value = args.number(0);
       const whole = Math.trunc(value);

@@ -2,7 +2,7 @@
  * Implements `cmsgpack`, which converts values to and from MessagePack as in Redis: strings are `str`, and neither
  * `bin` nor extensions are supported.
  */
-import { ITEMS_A_PIECE, type Paced } from '../base/paced.js';
+import { ITEMS_PER_PIECE, type Paced } from '../base/paced.js';
 import { type Arguments, type Builtin, library, pausable } from './arguments.js';
 import type { Machine } from './machine.js';
 import { floatAt, floatBytes, integerAt, integerBytes } from './packed-numbers.js';
@@ -11,11 +11,11 @@ import { LuaError, LuaTable, type Value, type Values } from './values.js';
 
 const VALUE_STEPS = 5;
 /** Values nested deeper than this are written as nil. */
-const MOST_LEVELS = 16;
+const MAX_LEVELS = 16;
 /** The maximum number of values read in one call, as in Redis. */
-const MOST_VALUES = 7_999;
+const MAX_VALUES = 7_999;
 /** The maximum nesting depth when reading. Redis allows 4,000, which would overflow the JavaScript stack. */
-const MOST_LEVELS_READ = 1_000;
+const MAX_LEVELS_READ = 1_000;
 const INT64 = 2 ** 63;
 
 const NIL = '\xc0';
@@ -31,7 +31,7 @@ function encodeScalar(machine: Machine, value: Value, level: number): string | L
   }
   if (typeof value === 'boolean') return value ? '\xc3' : '\xc2';
   if (typeof value === 'number') return encodeNumber(value);
-  return value instanceof LuaTable && level < MOST_LEVELS ? value : NIL;
+  return value instanceof LuaTable && level < MAX_LEVELS ? value : NIL;
 }
 
 function* encodeAll(machine: Machine, output: TextBuilder, values: Values, level: number): Paced<void> {
@@ -60,7 +60,7 @@ function* openTable(machine: Machine, output: TextBuilder, table: LuaTable): Pac
   for (let entry = table.next(undefined); entry; entry = table.next(entry[0])) {
     if (isList) values.push(table.get(values.length + 1));
     else values.push(entry[0], entry[1]);
-    if (values.length % ITEMS_A_PIECE === 0) yield;
+    if (values.length % ITEMS_PER_PIECE === 0) yield;
   }
   return values;
 }
@@ -71,10 +71,10 @@ function* openTable(machine: Machine, output: TextBuilder, table: LuaTable): Pac
  */
 function head(
   length: number,
-  [sign, most]: readonly [sign: number, most: number],
+  [sign, max]: readonly [sign: number, max: number],
   [one, two, four]: readonly [number | undefined, number, number],
 ): string {
-  if (length <= most) return String.fromCharCode(sign + length);
+  if (length <= max) return String.fromCharCode(sign + length);
   if (one !== undefined && length < 2 ** 8) return String.fromCharCode(one) + integerBytes(length, 1);
   return length < 2 ** 16
     ? String.fromCharCode(two) + integerBytes(length, 2)
@@ -168,7 +168,7 @@ class MessageReader {
   }
 
   private *list(length: number, level: number): Paced<LuaTable> {
-    if (level > MOST_LEVELS_READ) throw overflow(this.machine, 'in function mp_decode_to_lua_array');
+    if (level > MAX_LEVELS_READ) throw overflow(this.machine, 'in function mp_decode_to_lua_array');
     const table = new LuaTable();
     for (let index = 1; index <= length; index++) {
       const item = this.value(level + 1);
@@ -179,7 +179,7 @@ class MessageReader {
   }
 
   private *map(length: number, level: number): Paced<LuaTable> {
-    if (level > MOST_LEVELS_READ) throw overflow(this.machine, 'in function mp_decode_to_lua_hash');
+    if (level > MAX_LEVELS_READ) throw overflow(this.machine, 'in function mp_decode_to_lua_hash');
     const table = new LuaTable();
     for (let left = length; left > 0; left--) {
       let key = this.value(level + 1);
@@ -230,7 +230,7 @@ function* unpack(args: Arguments, limit: number, offset: number): Paced<Values> 
   const reader = new MessageReader(machine, text, offset);
   const values: Value[] = [];
   while (!reader.isAtEnd && (isAll || values.length < limit)) {
-    if (values.length === MOST_VALUES) {
+    if (values.length === MAX_VALUES) {
       throw overflow(machine, 'too many return values at once; use unpack_one or unpack_limit instead.');
     }
     const item = reader.value();

@@ -1,5 +1,5 @@
 /** Parses a script's source, with the grammar and error messages of Lua 5.1. */
-import { ITEMS_A_PIECE, type Paced } from '../base/paced.js';
+import { ITEMS_PER_PIECE, type Paced } from '../base/paced.js';
 import {
   CompileError,
   type Block,
@@ -34,7 +34,7 @@ const BINDING: Readonly<Record<string, readonly [left: number, right: number]>> 
 const UNARY_BINDING = 8;
 const BLOCK_ENDS = new Set(['else', 'elseif', 'end', 'until', '<eof>']);
 /** Lua's own limit. */
-const MOST_LEVELS = 200;
+const MAX_LEVELS = 200;
 
 /** @throws CompileError if the source is invalid. */
 export function parse(text: string): Paced<Block> {
@@ -100,12 +100,12 @@ class Parser {
 
   /** Enters a block or an expression, and returns whether a pause is due. */
   private descend(): boolean {
-    if (++this.level > MOST_LEVELS) throw new CompileError(this.tokens.next.line, 'chunk has too many syntax levels');
+    if (++this.level > MAX_LEVELS) throw new CompileError(this.tokens.next.line, 'chunk has too many syntax levels');
     return this.takePause();
   }
 
   private takePause(): boolean {
-    if (this.tokens.count < this.pausedAt + ITEMS_A_PIECE) return false;
+    if (this.tokens.count < this.pausedAt + ITEMS_PER_PIECE) return false;
     this.pausedAt = this.tokens.count;
     return true;
   }

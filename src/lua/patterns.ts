@@ -3,8 +3,8 @@ import type { Machine } from './machine.js';
 import type { Value } from './values.js';
 
 /** The limits on captures and on the matcher's recursion depth. */
-const MOST_CAPTURES = 32;
-const MOST_LEVELS = 200;
+const MAX_CAPTURES = 32;
+const MAX_LEVELS = 200;
 const UNCLOSED = -1;
 const POSITION = -2;
 
@@ -54,7 +54,7 @@ export class Match {
   }
 
   private match(from: number, patternFrom: number): number | undefined {
-    if (++this.level > MOST_LEVELS) throw this.machine.error('pattern too complex');
+    if (++this.level > MAX_LEVELS) throw this.machine.error('pattern too complex');
     const end = this.matchOn(from, patternFrom);
     this.level--;
     return end;
@@ -82,8 +82,8 @@ export class Match {
           p += 2;
           if (pattern[p] !== '[') throw this.machine.error("missing '[' after '%f' in pattern");
           const end = this.endOfClass(p);
-          const isIn = (place: number): boolean =>
-            this.isInSet(place < 0 || place >= text.length ? 0 : text.charCodeAt(place), p, end - 1);
+          const isIn = (index: number): boolean =>
+            this.isInSet(index < 0 || index >= text.length ? 0 : text.charCodeAt(index), p, end - 1);
           if (isIn(at - 1) || !isIn(at)) return undefined;
           p = end;
           continue;
@@ -105,9 +105,9 @@ export class Match {
           if (found !== undefined) return found;
         }
         p = end + 1;
-      } else if (repetition === '*') return this.most(at, p, end);
-      else if (repetition === '+') return this.fits(at, p, end) ? this.most(at + 1, p, end) : undefined;
-      else if (repetition === '-') return this.least(at, p, end);
+      } else if (repetition === '*') return this.matchLongest(at, p, end);
+      else if (repetition === '+') return this.fits(at, p, end) ? this.matchLongest(at + 1, p, end) : undefined;
+      else if (repetition === '-') return this.matchShortest(at, p, end);
       else {
         if (!this.fits(at, p, end)) return undefined;
         [at, p] = [at + 1, end];
@@ -116,7 +116,7 @@ export class Match {
   }
 
   private open(at: number, p: number): number | undefined {
-    if (this.captures.length >= MOST_CAPTURES) throw this.machine.error('too many captures');
+    if (this.captures.length >= MAX_CAPTURES) throw this.machine.error('too many captures');
     const isPosition = this.pattern[p + 1] === ')';
     this.captures.push({ from: at, length: isPosition ? POSITION : UNCLOSED });
     const end = this.match(at, isPosition ? p + 2 : p + 1);
@@ -134,7 +134,7 @@ export class Match {
   }
 
   /** Matches greedily, then backtracks. */
-  private most(from: number, p: number, end: number): number | undefined {
+  private matchLongest(from: number, p: number, end: number): number | undefined {
     let at = from;
     while (this.fits(at, p, end)) at++;
     for (; at >= from; at--) {
@@ -144,7 +144,7 @@ export class Match {
     return undefined;
   }
 
-  private least(from: number, p: number, end: number): number | undefined {
+  private matchShortest(from: number, p: number, end: number): number | undefined {
     for (let at = from; ; at++) {
       const found = this.match(at, end + 1);
       if (found !== undefined || !this.fits(at, p, end)) return found;

@@ -30,11 +30,11 @@ export class Paused {
 
 /**
  * Handles a loop whose body did not end normally, or that must pause now.
- * @param goOn Continues with the next iteration.
+ * @param proceed Continues with the next iteration.
  */
-export function leaveLoop(outcome: Outcome, goOn: () => Outcome): Outcome {
-  if (outcome === undefined) return new Paused(goOn);
+export function leaveLoop(outcome: Outcome, proceed: () => Outcome): Outcome {
+  if (outcome === undefined) return new Paused(proceed);
   if (outcome instanceof Paused)
-    return outcome.followedBy((ended) => (ended === undefined ? goOn() : leaveLoop(ended, goOn)));
+    return outcome.followedBy((ended) => (ended === undefined ? proceed() : leaveLoop(ended, proceed)));
   return outcome === BREAK ? undefined : outcome;
 }

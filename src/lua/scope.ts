@@ -45,11 +45,11 @@ export class Keeping {
 
 interface Local {
   readonly number: number;
-  readonly place: VariableLocation;
+  readonly location: VariableLocation;
 }
 
 /** Lua's own limit. */
-const MOST_LOCALS = 200;
+const MAX_LOCALS = 200;
 
 export class Scope {
   /** The enclosing scope, or undefined for the main chunk. */
@@ -79,20 +79,20 @@ export class Scope {
 
   declare(name: string): VariableLocation {
     const number = this.keeping.declared++;
-    const place: VariableLocation = this.keeping.kept.has(number)
+    const location: VariableLocation = this.keeping.kept.has(number)
       ? { in: 'cells', at: this.cells++ }
       : { in: 'locals', at: this.locals++ };
-    this.blocks.at(-1)?.set(name, { number, place });
-    return place;
+    this.blocks.at(-1)?.set(name, { number, location });
+    return location;
   }
 
   get hasTooManyLocals(): boolean {
-    return this.blocks.reduce((sum, block) => sum + block.size, 0) > MOST_LOCALS;
+    return this.blocks.reduce((sum, block) => sum + block.size, 0) > MAX_LOCALS;
   }
 
   /** Returns a variable's location, or undefined for a global. */
   find(name: string): VariableLocation | undefined {
-    return this.findLocal(name)?.place;
+    return this.findLocal(name)?.location;
   }
 
   private findLocal(name: string): Local | undefined {
@@ -103,11 +103,11 @@ export class Scope {
     const outer = this.around?.findLocal(name);
     if (outer === undefined) return undefined;
     this.keeping.kept.add(outer.number);
-    let place = this.keptNames.get(outer.number);
-    if (place === undefined) {
-      place = { in: 'kept', at: this.sources.push(outer.place) - 1 };
-      this.keptNames.set(outer.number, place);
+    let location = this.keptNames.get(outer.number);
+    if (location === undefined) {
+      location = { in: 'kept', at: this.sources.push(outer.location) - 1 };
+      this.keptNames.set(outer.number, location);
     }
-    return { number: outer.number, place };
+    return { number: outer.number, location };
   }
 }

@@ -6,9 +6,9 @@ import { TextBuilder } from './text-builder.js';
 import { LuaTable, isTruthy, toText, typeOf, type Value, type Values } from './values.js';
 
 /** Lua's own limit. */
-const MOST_RESULTS = 8_000;
+const MAX_RESULTS = 8_000;
 /** The number of characters transformed per step. */
-const LETTERS_A_STEP = 8;
+const LETTERS_PER_STEP = 8;
 const SPECIAL = /[\^$*+?.([%-]/;
 
 /** Resolves a 1-based position, where negative positions count from the end. */
@@ -61,12 +61,12 @@ function* replace(args: Arguments): Paced<Values> {
   if (toText(by) === undefined && !(by instanceof LuaTable) && typeof by !== 'function') {
     throw args.fault(2, 'string/function/table expected');
   }
-  const most = args.integer(3, text.length + 1);
+  const max = args.integer(3, text.length + 1);
   const isAnchored = pattern.startsWith('^');
   const match = new Match(args.machine, text, pattern);
   const output = new TextBuilder(args.machine);
   let [at, count] = [0, 0];
-  while (count < most) {
+  while (count < max) {
     const end = match.at(at, isAnchored ? 1 : 0);
     if (end !== undefined) {
       count++;
@@ -98,9 +98,9 @@ function replacement({ machine }: Arguments, by: Value, match: Match, whole: str
   }
   const value = typeof by === 'function' ? by(captures)[0] : machine.index(by, captures[0]);
   if (!isTruthy(value)) return whole;
-  const told = machine.toText(value);
-  if (told === undefined) throw machine.error(`invalid replacement value (a ${typeOf(value)})`);
-  return told;
+  const converted = machine.toText(value);
+  if (converted === undefined) throw machine.error(`invalid replacement value (a ${typeOf(value)})`);
+  return converted;
 }
 
 /** @param change Transforms a piece of the text, which starts at `at`. */
@@ -111,7 +111,7 @@ function changing(change: (piece: string, text: string, at: number) => string): 
     const output = new TextBuilder(machine);
     machine.make(text.length);
     yield* output.addMapped(text, (piece, at) => {
-      machine.step(piece.length / LETTERS_A_STEP);
+      machine.step(piece.length / LETTERS_PER_STEP);
       return change(piece, text, at);
     });
     return [output.finish()];
@@ -123,7 +123,7 @@ export const STRING_LIBRARY: Readonly<Record<string, Builtin>> = {
     const text = args.text(0);
     const from = offsetOf(args.integer(1, 1), text.length);
     const to = Math.min(offsetOf(args.integer(2, from), text.length), text.length);
-    if (to - from >= MOST_RESULTS) throw args.machine.error('string slice too long');
+    if (to - from >= MAX_RESULTS) throw args.machine.error('string slice too long');
     args.machine.pass(Math.max(to - from, 0));
     return Array.from(text.slice(Math.max(from, 1) - 1, to), (character) => character.charCodeAt(0));
   },

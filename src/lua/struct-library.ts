@@ -13,9 +13,9 @@ import { floatAt, floatBytes, integerAt, integerBytes } from './packed-numbers.j
 import { toNumber, type Value } from './values.js';
 
 const OPTION_STEPS = 10;
-const MOST_INTEGER_BYTES = 32;
-const MOST_SIZE = 2 ** 31 - 1;
-const MOST_RESULTS = 7_996;
+const MAX_INTEGER_BYTES = 32;
+const MAX_SIZE = 2 ** 31 - 1;
+const MAX_RESULTS = 7_996;
 const WORD_BYTES = 8;
 const SIZES: Readonly<Partial<Record<string, number>>> = {
   b: 1,
@@ -58,15 +58,15 @@ class Format {
 
   /**
    * Returns the next option, or undefined at the end of the format.
-   * @param place The offset at which the value would start.
+   * @param index The offset at which the value would start.
    */
-  next(place: number, unknown: (letter: string) => number): Option | undefined {
+  next(index: number, unknown: (letter: string) => number): Option | undefined {
     const letter = this.text[this.at++];
     if (letter === undefined) return undefined;
     this.machine.step(OPTION_STEPS);
     const size = this.sizeOf(letter) ?? unknown(letter);
     const unit = Math.min(size, this.alignment);
-    const padding = size === 0 || letter === 'c' ? 0 : (unit - (place & (unit - 1))) & (unit - 1);
+    const padding = size === 0 || letter === 'c' ? 0 : (unit - (index & (unit - 1))) & (unit - 1);
     if (letter === '<' || letter === '>') this.isLittle = letter === '<';
     if (letter === '!') this.alignment = this.powerOfTwo();
     return { letter, size, padding, isLittle: this.isLittle };
@@ -76,8 +76,8 @@ class Format {
     if (letter === 'c') return this.number(1);
     if (letter !== 'i' && letter !== 'I') return SIZES[letter];
     const size = this.number(4);
-    if (size <= MOST_INTEGER_BYTES) return size;
-    throw this.machine.error(`integral size ${size} is larger than limit of ${MOST_INTEGER_BYTES}`);
+    if (size <= MAX_INTEGER_BYTES) return size;
+    throw this.machine.error(`integral size ${size} is larger than limit of ${MAX_INTEGER_BYTES}`);
   }
 
   private powerOfTwo(): number {
@@ -90,7 +90,7 @@ class Format {
     const digits = /^\d*/.exec(this.text.slice(this.at, this.at + 20))?.[0] ?? '';
     this.at += digits.length;
     const number = digits === '' ? otherwise : Number(digits);
-    if (number > MOST_SIZE) throw this.machine.error('integral size overflow');
+    if (number > MAX_SIZE) throw this.machine.error('integral size overflow');
     return number;
   }
 }
@@ -117,9 +117,9 @@ const pack: Builtin = ({ machine, values }) => {
   const format = new Format(machine, args.text(0));
   const unknown = unknownTo(args);
   const parts: string[] = [];
-  let place = 0;
+  let index = 0;
   let at = 1;
-  for (let option = format.next(place, unknown); option; option = format.next(place, unknown)) {
+  for (let option = format.next(index, unknown); option; option = format.next(index, unknown)) {
     const { letter, size, padding, isLittle } = option;
     let bytes = '';
     if (/[bhli]/i.test(letter)) {
@@ -135,7 +135,7 @@ const pack: Builtin = ({ machine, values }) => {
     }
     machine.make(padding + bytes.length);
     parts.push('\0'.repeat(padding), bytes);
-    place += padding + bytes.length;
+    index += padding + bytes.length;
   }
   return [parts.join('')];
 };
@@ -149,21 +149,21 @@ const unpack: Builtin = (args) => {
   if (start === 0) throw args.fault(2, 'offset must be 1 or greater');
   const unknown = unknownTo(args);
   const values: Value[] = [];
-  let place = start - 1;
+  let index = start - 1;
   const need = (size: number): void => {
-    if (place < 0 || size < 0 || place + size > text.length) throw args.fault(1, 'data string too short');
+    if (index < 0 || size < 0 || index + size > text.length) throw args.fault(1, 'data string too short');
   };
-  for (let option = format.next(place, unknown); option; option = format.next(place, unknown)) {
+  for (let option = format.next(index, unknown); option; option = format.next(index, unknown)) {
     const { letter, padding, isLittle } = option;
     let { size } = option;
-    place += padding;
+    index += padding;
     need(size);
-    if (values.length > MOST_RESULTS) throw machine.error('stack overflow (too many results)');
+    if (values.length > MAX_RESULTS) throw machine.error('stack overflow (too many results)');
     if (/[bhli]/i.test(letter)) {
-      const bytes = inOrder(text.slice(place, place + size), isLittle).slice(-WORD_BYTES);
+      const bytes = inOrder(text.slice(index, index + size), isLittle).slice(-WORD_BYTES);
       values.push(integerAt(bytes, 0, bytes.length, letter === letter.toLowerCase()));
     } else if (letter === 'f' || letter === 'd') {
-      values.push(floatAt(inOrder(text.slice(place, place + size), isLittle), 0, letter === 'f' ? 4 : 8));
+      values.push(floatAt(inOrder(text.slice(index, index + size), isLittle), 0, letter === 'f' ? 4 : 8));
     } else if (letter === 'c') {
       if (size === 0) {
         const given = values.length === 0 ? undefined : toNumber(values.pop());
@@ -172,31 +172,31 @@ const unpack: Builtin = (args) => {
         need(size);
       }
       machine.make(size);
-      values.push(text.slice(place, place + size));
+      values.push(text.slice(index, index + size));
     } else if (letter === 's') {
-      const end = text.indexOf('\0', place);
+      const end = text.indexOf('\0', index);
       if (end < 0) throw machine.error('unfinished string in data');
-      size = end - place + 1;
+      size = end - index + 1;
       machine.make(size);
-      values.push(text.slice(place, end));
+      values.push(text.slice(index, end));
     }
-    place += size;
+    index += size;
   }
-  return [...values, place + 1];
+  return [...values, index + 1];
 };
 
 /** Returns the size of a format. Unknown letters have size 0, as in Redis. */
 const size: Builtin = (args) => {
   const format = new Format(args.machine, args.text(0));
-  let place = 0;
-  for (let option = format.next(place, () => 0); option; option = format.next(place, () => 0)) {
+  let index = 0;
+  for (let option = format.next(index, () => 0); option; option = format.next(index, () => 0)) {
     const { letter } = option;
     if (letter === 's' || (letter === 'c' && option.size === 0)) {
       throw args.fault(0, `option '${letter === 's' ? 's' : 'c0'}' has no fixed size`);
     }
-    place += option.padding + option.size;
+    index += option.padding + option.size;
   }
-  return [place];
+  return [index];
 };
 
 export const STRUCT_LIBRARY: Readonly<Record<string, Builtin>> = { pack, unpack, size };

@@ -1,4 +1,4 @@
-import { ITEMS_A_PIECE, type Paced } from '../base/paced.js';
+import { ITEMS_PER_PIECE, type Paced } from '../base/paced.js';
 import { type Arguments, type Builtin, pausable } from './arguments.js';
 import type { Machine } from './machine.js';
 import { TextBuilder } from './text-builder.js';
@@ -66,7 +66,7 @@ export const TABLE_LIBRARY: Readonly<Record<string, Builtin>> = {
       args.machine.make(text.length + separator.length);
       if (at > from) output.add(separator);
       output.add(text);
-      if (at % ITEMS_A_PIECE === 0 || args.machine.isPauseDue) yield;
+      if (at % ITEMS_PER_PIECE === 0 || args.machine.isPauseDue) yield;
     }
     return [output.finish()];
   }),
@@ -103,22 +103,22 @@ export const TABLE_LIBRARY: Readonly<Record<string, Builtin>> = {
       args.machine.setRaw(list, end, list.items.pop());
       return NOTHING;
     }
-    for (let place = Math.max(end, at); place > at; place--) {
+    for (let index = Math.max(end, at); index > at; index--) {
       args.machine.step(0.1);
-      args.machine.setRaw(list, place, list.get(place - 1));
+      args.machine.setRaw(list, index, list.get(index - 1));
     }
     args.machine.setRaw(list, at, args.values[args.count - 1]);
     return NOTHING;
   },
   maxn: pausable(function* (args) {
     const table = args.table(0);
-    let most = 0;
+    let max = 0;
     for (let entry = table.next(undefined); entry; entry = table.next(entry[0])) {
       args.machine.step();
       if (args.machine.isPauseDue) yield;
-      if (typeof entry[0] === 'number') most = Math.max(most, entry[0]);
+      if (typeof entry[0] === 'number') max = Math.max(max, entry[0]);
     }
-    return [most];
+    return [max];
   }),
   remove(args) {
     const list = args.table(0);
@@ -127,9 +127,9 @@ export const TABLE_LIBRARY: Readonly<Record<string, Builtin>> = {
     if (at < 1 || at > length) return NOTHING;
     if (admitsSplice(args.machine, list, at)) return list.items.splice(at - 1, 1);
     const removed = list.get(at);
-    for (let place = at; place < length; place++) {
+    for (let index = at; index < length; index++) {
       args.machine.step(0.1);
-      args.machine.setRaw(list, place, list.get(place + 1));
+      args.machine.setRaw(list, index, list.get(index + 1));
     }
     args.machine.setRaw(list, length, undefined);
     return [removed];

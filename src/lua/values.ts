@@ -70,7 +70,7 @@ interface Field {
 }
 
 /** Removed fields are kept until there are this many and they outnumber the live ones. */
-const MOST_REMOVED = 32;
+const MAX_REMOVED = 32;
 const MAX_UNSHARDED_FIELDS = 16_384;
 
 export class LuaTable {
@@ -173,7 +173,7 @@ export class LuaTable {
     }
     if (value === undefined) return;
     this.fields ??= new Map();
-    if (this.removed > MOST_REMOVED && this.removed * 2 > this.fields.size) this.forgetRemoved();
+    if (this.removed > MAX_REMOVED && this.removed * 2 > this.fields.size) this.forgetRemoved();
     if (this.fields.size === MAX_UNSHARDED_FIELDS && this.fields instanceof Map)
       this.fields = new ShardedMap(this.fields);
     const field = { key, value, next: undefined };

@@ -8,7 +8,7 @@ const INBOX_BYTES = 64 * 1024;
  * The minimum remainder of a payload that is read directly into its final memory. For less, a copy is cheaper than
  * another read.
  */
-const LEAST_DIRECT_BYTES = 16 * 1024;
+const MIN_DIRECT_BYTES = 16 * 1024;
 /** The slab size. Payloads of up to a quarter of it share a slab. */
 const SLAB_BYTES = 64 * 1024;
 const LARGEST_REUSED_BYTES = 1024 * 1024;
@@ -54,9 +54,9 @@ export class FrameReader {
   }
 
   /** Returns the buffer for the next read. `onRead` then reports how many bytes were read. */
-  room(): Uint8Array {
+  freeSpace(): Uint8Array {
     const { payload, used } = this;
-    if (payload !== undefined && payload.length - used >= LEAST_DIRECT_BYTES) this.target = payload.subarray(used);
+    if (payload !== undefined && payload.length - used >= MIN_DIRECT_BYTES) this.target = payload.subarray(used);
     else {
       if (this.inbox.length === 0) this.inbox = new Uint8Array(INBOX_BYTES);
       this.target = this.inbox;
@@ -65,7 +65,7 @@ export class FrameReader {
   }
 
   /**
-   * Returns the frames that are complete after `count` bytes have been read into the buffer from `room`.
+   * Returns the frames that are complete after `count` bytes have been read into the buffer from `freeSpace`.
    * @throws LinkFault, as `take` does.
    */
   onRead(count: number): Frame[] {

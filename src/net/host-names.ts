@@ -10,7 +10,7 @@ import { readFileSync } from 'node:fs';
 import { isIP, type LookupFunction } from 'node:net';
 
 /** How long a lookup is awaited when there is a cached result or another way to resolve the name. */
-const PATIENCE_MS = 200;
+const MAX_WAIT_MS = 200;
 /** The maximum number of cached names. Beyond it, the earliest requested ones are evicted. */
 const MAX_NAMES = 1_000;
 
@@ -24,11 +24,11 @@ interface Known {
 export class HostNames {
   private readonly names = new Map<string, Known>();
   private readonly lookUp: LookUp;
-  private readonly patienceMs: number;
+  private readonly maxWaitMs: number;
 
-  constructor(lookUp: LookUp = systemLookUp, patienceMs = PATIENCE_MS) {
+  constructor(lookUp: LookUp = systemLookUp, maxWaitMs = MAX_WAIT_MS) {
     this.lookUp = lookUp;
-    this.patienceMs = patienceMs;
+    this.maxWaitMs = maxWaitMs;
   }
 
   /** Resolves with at least one address. Rejects with the lookup's error if the name has never been resolved. */
@@ -39,7 +39,7 @@ export class HostNames {
     if (last === undefined) return answer;
     let timer: NodeJS.Timeout | undefined;
     const patience = new Promise<typeof last>((resolve) => {
-      timer = setTimeout(() => resolve(last), this.patienceMs);
+      timer = setTimeout(() => resolve(last), this.maxWaitMs);
     });
     try {
       return await Promise.race([answer, patience]);
@@ -102,7 +102,7 @@ function systemLookUp(host: string): Promise<readonly LookupAddress[]> {
       const listed = addressesIn(hostsFile(), host);
       if (listed.length > 0) resolve(listed);
       else for (const family of [4, 6] as const) askServers(resolver, host, family).then(resolve, () => undefined);
-    }, PATIENCE_MS);
+    }, MAX_WAIT_MS);
   });
   return answer.finally(() => {
     clearTimeout(timer);

@@ -30,9 +30,9 @@ export const SOCKET_SHARE_BYTES = 1024 * 1024;
  * to 32 times, which takes a hundred milliseconds when resync segments arrive. Timers and requests would have to wait
  * for all of them.
  */
-const TURN_BYTES = 256 * 1024;
+const ITERATION_BYTES = 256 * 1024;
 /** The time after which a connection that is closing with a final frame is closed without it. */
-const FAREWELL_MS = 1_000;
+const CLOSE_TIMEOUT_MS = 1_000;
 /** The number of keepalive intervals without a sign of life after which the peer counts as gone. */
 const MAX_SILENT_PULSES = 3;
 /** The keepalive intervals without input after which a ping or its reply is overdue. */
@@ -135,7 +135,7 @@ export class Link {
   /** The bytes read since the socket was last drained or had to yield to the next event-loop iteration. */
   private readBytes = 0;
   /** The signs of life since the last keepalive. */
-  private lifeSigns = 0;
+  private activityCount = 0;
   private silentPulses = 0;
   private lastReadMs = -Infinity;
   private cancelTimer: () => void;
@@ -174,7 +174,7 @@ export class Link {
     }
     this.socket.setNoDelay(true);
     this.socket.on('drain', () => {
-      this.lifeSigns++;
+      this.activityCount++;
       this.feed();
     });
     // Every error is followed by 'close', which reports it.
@@ -254,7 +254,7 @@ export class Link {
     if (!this.open) return;
     this.end(fault);
     this.socket.end(frame);
-    this.cancelTimer = this.scheduler.after(FAREWELL_MS, () => this.socket.destroy());
+    this.cancelTimer = this.scheduler.after(CLOSE_TIMEOUT_MS, () => this.socket.destroy());
   }
 
   /** Closes immediately and drops queued frames. */
@@ -319,18 +319,18 @@ export class Link {
 
   private reading(): OnReadOpts {
     const { reader } = this;
-    let room = 0;
+    let freeSpace = 0;
     return {
       buffer: () => {
-        const memory = reader.room();
-        room = memory.length;
+        const memory = reader.freeSpace();
+        freeSpace = memory.length;
         return memory;
       },
       callback: (count) => {
-        const isEmpty = count < room;
+        const isEmpty = count < freeSpace;
         gathering.read(this.onRead, count);
         this.readBytes = isEmpty ? 0 : this.readBytes + count;
-        if (this.readBytes < TURN_BYTES) return true;
+        if (this.readBytes < ITERATION_BYTES) return true;
         this.readBytes = 0;
         this.scheduler.nextIteration(() => this.socket.resume());
         return false;
@@ -341,7 +341,7 @@ export class Link {
   /** @param read The bytes, valid up to `count`, or the number of bytes that were read into the reader's own memory. */
   private readonly onRead = (read: Uint8Array | number, count?: number): void => {
     if (!this.open) return;
-    this.lifeSigns++;
+    this.activityCount++;
     this.lastReadMs = this.scheduler.nowMs();
     try {
       const all = typeof read === 'number' ? this.reader.onRead(read) : this.reader.take(read, count);
@@ -398,8 +398,8 @@ export class Link {
    * before the next keepalive.
    */
   private onKeepalive(): void {
-    this.silentPulses = this.lifeSigns > 0 ? 0 : this.silentPulses + 1;
-    this.lifeSigns = 0;
+    this.silentPulses = this.activityCount > 0 ? 0 : this.silentPulses + 1;
+    this.activityCount = 0;
     if (this.silentPulses > MAX_SILENT_PULSES) {
       this.fail(new LinkFault('silent', `nothing was received for ${this.silentPulses * this.timings.keepaliveMs} ms`));
       return;

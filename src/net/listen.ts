@@ -20,9 +20,9 @@ export async function listenOn(
 export function listenError(error: unknown, address: string, flag: string): DcacheError {
   const { code, message } = error as NodeJS.ErrnoException;
   if (code === 'EADDRINUSE') {
-    const way = `stop it, or choose another address with ${flag}`;
-    return new DcacheError('PORT_IN_USE', `another process listens on ${address}; ${way}`, { cause: error });
+    const remedy = `stop it, or choose another address with ${flag}`;
+    return new DcacheError('PORT_IN_USE', `another process listens on ${address}; ${remedy}`, { cause: error });
   }
-  const told = `cannot listen on ${address} (${message}); choose another with ${flag}`;
-  return new DcacheError('CONFIG_INVALID', told, { cause: error });
+  const detail = `cannot listen on ${address} (${message}); choose another with ${flag}`;
+  return new DcacheError('CONFIG_INVALID', detail, { cause: error });
 }

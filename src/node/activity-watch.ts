@@ -15,7 +15,7 @@ import { LargestValues } from '../store/segments/largest-values.js';
 import { ownResidentBytes } from '../system/resident-memory.js';
 import { BackgroundPass } from './background-pass.js';
 
-const MOST_BUSY_KEYS = 32;
+const MAX_HOT_KEYS = 32;
 
 export class ActivityWatch {
   private readonly nodeId: string;
@@ -129,7 +129,7 @@ export class ActivityWatch {
     this.tallyPass.maybeStart();
     this.samples = keptSamples([...this.samples, sample], endMs);
     if (++this.taken % BUSY_SPANS === 0)
-      for (const keys of [this.activity.busyKeys, this.activity.spanningKeys]) keys.turn(MOST_BUSY_KEYS);
+      for (const keys of [this.activity.busyKeys, this.activity.spanningKeys]) keys.turn(MAX_HOT_KEYS);
   }
 
   /** Keeps the counts of expiring keys current, so that INFO finds little left to do. */

@@ -41,7 +41,7 @@ import { NodeRegistry } from '../service/node-registry.js';
 import type { ScrubRun } from '../service/scrub-run.js';
 import { mapOf } from '../service/topology.js';
 import type { ScriptKind } from '../store/scripts.js';
-import { checkLimitSuffices } from './least-limit.js';
+import { checkLimitSuffices } from './min-limit.js';
 import { Reports, type ReportDeps } from './reports.js';
 
 const CHANGE_TIMEOUT_MS = 12_000;
@@ -195,8 +195,8 @@ export class NodeAdmin implements ClusterAdmin {
   async setUser(setting: UserSetting): Promise<void> {
     if (!protectsNodes(this.deps.config.security)) {
       const why = 'users require authentication between nodes, because any client could otherwise impersonate a node';
-      const way = 'start all nodes with --cluster-secret-file, or with certificates';
-      throw new DcacheError('INVALID_ARGUMENT', `${why}: ${way}`);
+      const remedy = 'start all nodes with --cluster-secret-file, or with certificates';
+      throw new DcacheError('INVALID_ARGUMENT', `${why}: ${remedy}`);
     }
     if (setting.channels !== undefined) this.requireFeature('channelPermissions', 'channel permissions');
     await this.atLeaderWithUsers(

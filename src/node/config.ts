@@ -314,10 +314,10 @@ function resolveSecurity(options: NodeOptions): SecurityOptions | undefined {
     throw invalid('tlsMode', mode, 'off, prefer or require');
   if (mode === 'off') return undefined;
   if (nodes === undefined) {
-    const way = 'give --cluster-secret-file, or --tls-cert, --tls-key and --tls-ca';
+    const remedy = 'give --cluster-secret-file, or --tls-cert, --tls-key and --tls-ca';
     throw new DcacheError(
       'CONFIG_INVALID',
-      `--tls-mode ${mode} needs credentials with which nodes authenticate each other: ${way}`,
+      `--tls-mode ${mode} needs credentials with which nodes authenticate each other: ${remedy}`,
     );
   }
   return { takesPlain: mode === 'prefer', clients, nodes };
@@ -350,8 +350,8 @@ function proofOf(
   if (files === undefined) return undefined;
   if (files.ca === undefined) {
     const flag = ofNodes === undefined ? '--tls-ca' : '--node-tls-ca';
-    const way = `give ${flag}, the CA of their certificates, or --cluster-secret-file`;
-    throw new DcacheError('CONFIG_INVALID', `TLS requires that nodes can authenticate each other: ${way}`);
+    const remedy = `give ${flag}, the CA of their certificates, or --cluster-secret-file`;
+    throw new DcacheError('CONFIG_INVALID', `TLS requires that nodes can authenticate each other: ${remedy}`);
   }
   return { by: 'certificate', files: { ...files, ca: files.ca }, hasOwnAuthority: ofNodes !== undefined };
 }

@@ -48,7 +48,7 @@ async function createControlActor(
   context: ActorContext<ControlEvent>,
 ): Promise<ControlActor> {
   const { control, dataFolder, controlListen, logActivity } = options;
-  const { nodeId, mode } = control.speaker;
+  const { nodeId, mode } = control.nodeIdentity;
   const { logger: root, close: closeLogger } = await openLogger({
     level: options.logLevel,
     format: options.logFormat,
@@ -59,7 +59,7 @@ async function createControlActor(
   const security = protect(options.security, {
     logger,
     onRefused: (reason) => context.emit({ type: 'connection-refused', reason }),
-    clusterVersion: () => appliedVersion(started.actor?.speaker()),
+    clusterVersion: () => appliedVersion(started.actor?.nodeIdentity()),
   });
   const { log, close: closeLog } = await openControlLog(mode, { dataFolder, logActivity }, (error) =>
     context.fail(error),
@@ -79,7 +79,7 @@ async function createControlActor(
   const guard = new ConnectionLimit(options.maxConnections).guard(
     security.guardNodes({ protocols: ['h2'], refusal: '' }),
   );
-  const server = new PeerServer(logger, (speaker) => transport.onGreeted(speaker), guard);
+  const server = new PeerServer(logger, (nodeIdentity) => transport.onGreeted(nodeIdentity), guard);
   try {
     await server.listen(controlListen);
   } catch (error) {

@@ -74,8 +74,8 @@ export class CopyKeeper {
         logger.warn({ folder }, `value files are set aside instead of deleted, because ${reason}`);
     });
     const refuse = (error: unknown): never => {
-      const way = `move them out of ${values.path} or free disk space, and restart the node`;
-      throw new Error(`value files could not be set aside (${reasonOf(error)}): ${way}`, { cause: error });
+      const remedy = `move them out of ${values.path} or free disk space, and restart the node`;
+      throw new Error(`value files could not be set aside (${reasonOf(error)}): ${remedy}`, { cause: error });
     };
     values.allowRemovalsAfter(kept.catch(refuse));
   }

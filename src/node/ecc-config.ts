@@ -171,13 +171,13 @@ export function minMemoryBytes({ k, m }: Code): number {
  */
 function checkCap({ maxBytes }: MemoryRules, { k, m }: Code, workers: number): void {
   const shape = { k, m, layout: STANDARD_LAYOUT };
-  const least = minMemoryBytes(shape) / 1024 ** 2;
-  if (maxBytes >= least * 1024 ** 2) return;
+  const min = minMemoryBytes(shape) / 1024 ** 2;
+  if (maxBytes >= min * 1024 ** 2) return;
   const sharers = workers === 1 ? '' : `${workers} workers with `;
   throw invalid(
     'maxMemory',
     String(maxBytes * workers),
-    `${least * workers}mb at least for ${sharers}RS(${k}, ${m}), whose nodes hold ${partitionsHeld(shape)} partitions each: each ` +
+    `${min * workers}mb at least for ${sharers}RS(${k}, ${m}), whose nodes hold ${partitionsHeld(shape)} partitions each: each ` +
       'partition reserves memory for deletes and cleaning',
   );
 }

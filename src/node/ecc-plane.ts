@@ -58,8 +58,8 @@ export class EccPlane implements NodePlane {
   private codecPool: CodecPool | undefined;
 
   constructor(deps: NodePlaneDeps, settings: EccConfig) {
-    const { config, logger, metrics, speaker, lease, security, scripts, control, onFailure } = deps;
-    const { nodeId, incarnation } = speaker;
+    const { config, logger, metrics, nodeIdentity, lease, security, scripts, control, onFailure } = deps;
+    const { nodeId, incarnation } = nodeIdentity;
     assert(isIncarnation(incarnation), 'a node knows its incarnation');
     this.deps = deps;
     this.settings = settings;
@@ -95,7 +95,7 @@ export class EccPlane implements NodePlane {
       checkpoints: () => this.store.checkpoints,
       codecOf: (k, m) => new ErasureCodec(erasureCode(k, m), chooseKernel().kernel),
       heldBytes: () => this.store.storeStats.bytes,
-      say: deps.say,
+      print: deps.print,
       isClusterServing: () => this.store.isClusterServing,
       settleMs: SETTLING_TIMEOUTS * settings.timings.heartbeatTimeoutMs,
     });
@@ -119,7 +119,7 @@ export class EccPlane implements NodePlane {
       wallMs: Date.now,
       forwarder: this.forwarder,
       readGrant: leaseReader(lease),
-      processorMs,
+      cpuTimeMs,
       compression: compressionOf(deps.settings.compression),
       scripts,
       driftPercent: settings.timings.driftPercent,
@@ -129,7 +129,7 @@ export class EccPlane implements NodePlane {
       memoryRules: deps.settings.memoryRules,
       minReplicas: () => deps.settings.minReplicas,
       pausedSinceMs: () => deps.settings.pausedSinceMs,
-      tryRaiseCap: (neededBytes, isRefilling) => this.tryRaiseCap(neededBytes, isRefilling),
+      tryRaiseCap: (neededBytes, isResyncing) => this.tryRaiseCap(neededBytes, isResyncing),
       code: { k, m },
       scrubIntervalMs: settings.scrubIntervalMs,
       rebuildDelayMs: settings.rebuildDelayMs,
@@ -197,11 +197,11 @@ export class EccPlane implements NodePlane {
     await this.persistence.folder.close();
   }
 
-  private tryRaiseCap(neededBytes: number, isRefilling: boolean): boolean {
+  private tryRaiseCap(neededBytes: number, isResyncing: boolean): boolean {
     const { config, logger } = this.deps;
     if (this.deps.settings.overrides.maxmemory !== undefined) return false;
     const rules = config.memoryRules;
-    if (!(rules instanceof DerivedMemoryRules) || !rules.raise(neededBytes, isRefilling)) return false;
+    if (!(rules instanceof DerivedMemoryRules) || !rules.raise(neededBytes, isResyncing)) return false;
     logger.warn(
       { maxBytes: rules.maxBytes, cgroupBytes: rules.cgroup.limitBytes },
       `the existing data exceeds the derived memory limit, which is raised to ${presentBytes(rules.maxBytes)}: ` +
@@ -227,7 +227,7 @@ export class EccPlane implements NodePlane {
   }
 }
 
-function processorMs(): number {
+function cpuTimeMs(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1000;
 }

@@ -12,7 +12,7 @@ import type { ClusterView } from '../cluster/view.js';
 import type { NodeReport } from '../reports/cluster-report.js';
 
 const FILE = 'start-commands.json';
-const LOOK_MS = 2_000;
+const CHECK_INTERVAL_MS = 2_000;
 
 export class KnownStarts {
   /** Resolves when all commands received so far have been written. Never rejects. */
@@ -72,7 +72,7 @@ export class KnownStarts {
       const isDue = ({ nodeId }: Member): boolean =>
         nodeId !== view?.nodeId && view?.missing.includes(nodeId) === false && !asked.has(nodeId);
       for (const member of view?.members.filter(isDue) ?? []) void ask(member);
-    }, LOOK_MS).unref();
+    }, CHECK_INTERVAL_MS).unref();
   }
 
   stop(): void {

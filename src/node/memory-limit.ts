@@ -22,7 +22,7 @@ const USABLE_SHARE = 0.9;
 const SMALL_SHARE = 1 / 6;
 /** The headroom above the data that overwrites and cleaning need. */
 const SLACK_FACTOR = 1.12;
-const REFILL_FACTOR = 1.5;
+const RESYNC_FACTOR = 1.5;
 
 export interface Cgroup {
   readonly limitBytes: number;
@@ -54,13 +54,13 @@ export class DerivedMemoryRules implements MemoryRules {
   /**
    * Raises the limit above what the node holds, and returns whether it changed.
    * @param neededBytes The bytes that the node holds, plus its reserve.
-   * @param isRefilling Whether it ran out of memory during a resync, before it had its whole share.
+   * @param isResyncing Whether it ran out of memory during a resync, before it had its whole share.
    */
-  raise(neededBytes: number, isRefilling: boolean): boolean {
+  raise(neededBytes: number, isResyncing: boolean): boolean {
     const { limitBytes, nodes } = this.cgroup;
-    const forRefill = isRefilling ? Math.min(limitBytes, this.maxBytes * REFILL_FACTOR) : neededBytes * SLACK_FACTOR;
+    const forResync = isResyncing ? Math.min(limitBytes, this.maxBytes * RESYNC_FACTOR) : neededBytes * SLACK_FACTOR;
     // A deployment that has grown so far without a limit may go on growing for as long as its cgroup is likely to allow.
-    const raised = inWholeMib(Math.max(forRefill, limitBytes / nodes - USUAL_OVERHEAD_BYTES));
+    const raised = inWholeMib(Math.max(forResync, limitBytes / nodes - USUAL_OVERHEAD_BYTES));
     if (raised <= this.maxBytes) return false;
     this.maxBytes = raised;
     return true;

@@ -46,7 +46,7 @@ export interface NodePlaneDeps {
   readonly settings: NodeSettings;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  readonly speaker: NodeIdentity;
+  readonly nodeIdentity: NodeIdentity;
   readonly security: Security;
   readonly scripts: ScriptEngine;
   readonly watch: KeyWatch;
@@ -60,7 +60,7 @@ export interface NodePlaneDeps {
   readonly submit: (requests: ControlRequests, onTaken: () => void) => void;
   readonly report: (report: DataReport) => void;
   /** Prints a line for the operator who is waiting for the node to start or stop. */
-  readonly say: (line: string) => void;
+  readonly print: (line: string) => void;
   /** Called if the state is inconsistent or the control side is gone. The node must not continue. */
   readonly onFailure: (error: unknown) => void;
 }

@@ -171,10 +171,10 @@ export class NodeSettings implements LiveSettings {
 
   /** Returns this node's part of a machine's limit. A machine with another number of workers may have validated it. */
   private shareOf(bytes: number): number {
-    return Math.min(Math.max(Math.floor(bytes / this.workers), this.leastBytes), MAX_MAX_MEMORY_BYTES);
+    return Math.min(Math.max(Math.floor(bytes / this.workers), this.minBytes), MAX_MAX_MEMORY_BYTES);
   }
 
-  private get leastBytes(): number {
+  private get minBytes(): number {
     return this.own.ecc === undefined ? MIN_MAX_MEMORY_BYTES : minMemoryBytes(this.own.ecc);
   }
 
@@ -223,10 +223,10 @@ export class NodeSettings implements LiveSettings {
   private parseLimit(text: string): Parsed {
     const bytes = text === 'off' ? 0 : (parseBytes(text) ?? NaN);
     const { workers } = this;
-    const [leastBytes, ceilingBytes] = [this.leastBytes * workers, this.ceilingBytes * workers];
-    if (bytes !== 0 && !(bytes >= leastBytes && bytes <= MAX_MAX_MEMORY_BYTES * workers))
+    const [minBytes, ceilingBytes] = [this.minBytes * workers, this.ceilingBytes * workers];
+    if (bytes !== 0 && !(bytes >= minBytes && bytes <= MAX_MAX_MEMORY_BYTES * workers))
       return {
-        problem: `argument must be a memory value from ${leastBytes / MIB}mb to ${16 * workers}gb, or 0 for no limit`,
+        problem: `argument must be a memory value from ${minBytes / MIB}mb to ${16 * workers}gb, or 0 for no limit`,
       };
     if (bytes > ceilingBytes)
       return { problem: `this node's cgroup allows at most ${Math.floor(ceilingBytes / MIB)}mb` };
@@ -242,7 +242,7 @@ function parsePolicy(text: string): Parsed {
   };
 }
 
-function parseInteger(text: string, least: number, unit: string): Parsed {
-  if (/^-?\d{1,15}$/.test(text) && Number(text) >= least) return String(Number(text));
-  return { problem: `argument must be an integer of at least ${least}, in ${unit}` };
+function parseInteger(text: string, min: number, unit: string): Parsed {
+  if (/^-?\d{1,15}$/.test(text) && Number(text) >= min) return String(Number(text));
+  return { problem: `argument must be an integer of at least ${min}, in ${unit}` };
 }

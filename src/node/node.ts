@@ -131,7 +131,7 @@ export class Node {
   private readonly store: DataPlane;
   private readonly lease = newLeaseMemory();
   private readonly logHealth: LogHealth;
-  private readonly speaker: NodeIdentity;
+  private readonly nodeIdentity: NodeIdentity;
   private readonly security: Security;
   private readonly topology: TopologyUpdates;
   private readonly service: RpcServer;
@@ -151,7 +151,7 @@ export class Node {
   private loggedView = '';
   private publishedMap: ClusterMap | undefined;
   /** The view and the map from which the topology was last derived. */
-  private toldOf: readonly [ClusterView | undefined, ClusterMap | undefined] = [undefined, undefined];
+  private lastPublished: readonly [ClusterView | undefined, ClusterMap | undefined] = [undefined, undefined];
   private stopMeasuring: () => void = () => undefined;
   private starting = Promise.resolve();
   private stopping: Promise<void> | undefined;
@@ -161,7 +161,7 @@ export class Node {
     this.config = config;
     this.logger = logger;
     this.listener = listener;
-    this.speaker = newNodeIdentity(config);
+    this.nodeIdentity = newNodeIdentity(config);
     this.logHealth = new LogHealth(config, logger, () => {
       // Clients that take this node for the leader or a primary would otherwise wait for it. A lone node has no others to send them to.
       this.store.setOutOfService(this.view?.size === 1 ? undefined : this.logHealth.problem);
@@ -189,7 +189,7 @@ export class Node {
       config,
       logger,
       metrics: this.metrics,
-      speaker: this.speaker,
+      nodeIdentity: this.nodeIdentity,
       lease: this.lease,
       security: this.security,
       scripts: this.scripts.engine,
@@ -199,11 +199,11 @@ export class Node {
       control: () => this.control?.ref,
       submit: (requests, onTaken) => this.control?.tell('submit', forAnotherThread(requests), onTaken),
       report: (report) => this.control?.tell('report', report),
-      say: (line) => listener.onProgress?.(line),
+      print: (line) => listener.onProgress?.(line),
       onFailure: (error) => this.fail(error),
     };
     this.plane = config.ecc === undefined ? new RaftPlane(deps) : new EccPlane(deps, config.ecc);
-    const { speaker } = this;
+    const { nodeIdentity } = this;
     const { store } = this.plane;
     this.store = store;
     const sweeper = new FieldSweeper({ plane: store, scheduler: eventLoopScheduler, logger: logger.child('expiry') });
@@ -247,7 +247,7 @@ export class Node {
       config,
       plane: store,
       activity: this.activity,
-      speaker,
+      nodeIdentity,
       dialer: this.security.dialer,
       control,
       redisAddress,
@@ -260,10 +260,10 @@ export class Node {
       persistence: this.plane.persistence,
     });
     this.overviews = new Overviews(this.admin, calling.connectionArguments);
-    const linkPeer = config.ecc === undefined ? undefined : speaker;
+    const linkPeer = config.ecc === undefined ? undefined : nodeIdentity;
     this.pubSub = new PubSub({
       topology: this.topology,
-      ownAddress: speaker.clientAddress,
+      ownAddress: nodeIdentity.clientAddress,
       dialer: this.security.dialer,
       logger: logger.child('pubsub'),
       watch,
@@ -316,7 +316,7 @@ export class Node {
       cannotForwardTo: (address) => this.plane.cannotForwardTo?.(address) === true,
       setCutOff: (cutOff) => (service.cutOff = cutOff),
       report: (report) => this.control?.tell('reportNode', report),
-      disconnectSubscribers: () => this.pubSub.disconnectGuests(),
+      disconnectSubscribers: () => this.pubSub.disconnectSubscribers(),
     });
   }
 
@@ -483,22 +483,22 @@ export class Node {
     this.service.access.setUsers(users);
     this.logger.info({ users: users.length }, 'user list loaded');
     if (users.length === 0 || protectsNodes(this.config.security)) return;
-    const told = 'users exist, but nodes cannot authenticate each other: forwarded requests are rejected';
-    this.logger.error({}, `${told}; restart this node as before, with --cluster-secret-file or certificates`);
+    const message = 'users exist, but nodes cannot authenticate each other: forwarded requests are rejected';
+    this.logger.error({}, `${message}; restart this node as before, with --cluster-secret-file or certificates`);
   }
 
   private maybePublishTopology(): void {
     const { currentView, ecc } = this.store;
-    if (currentView === this.toldOf[0] && ecc?.map === this.toldOf[1]) return;
-    this.toldOf = [currentView, ecc?.map];
+    if (currentView === this.lastPublished[0] && ecc?.map === this.lastPublished[1]) return;
+    this.lastPublished = [currentView, ecc?.map];
     this.topology.maybePublish();
   }
 
   private onView(view: ClusterView): void {
     const { role, term, leader, up, size } = view;
-    const told = [role, term, leader, up, size].join(' ');
-    if (told !== this.loggedView) this.logger.info({ role, term, leader, up, size }, 'cluster view changed');
-    this.loggedView = told;
+    const message = [role, term, leader, up, size].join(' ');
+    if (message !== this.loggedView) this.logger.info({ role, term, leader, up, size }, 'cluster view changed');
+    this.loggedView = message;
     this.starts.onView(view);
     this.admin.registry.onApplied(view.registry);
     this.service.publishedVersion = view.clusterVersion;
@@ -619,9 +619,9 @@ export class Node {
   private controlOptions(): ControlOptions {
     const { config } = this;
     const redisClusterAddress = this.redisPorts.sharedAddressOf('cluster');
-    const resumes = this.plane.persistence?.restoredImages.lives ?? [];
+    const resumes = this.plane.persistence?.restoredImages.incarnations ?? [];
     return {
-      speaker: { ...this.speaker, redisClusterAddress },
+      nodeIdentity: { ...this.nodeIdentity, redisClusterAddress },
       founders: config.founders,
       replaces: config.replaces,
       timings: config.timings,

@@ -12,7 +12,7 @@ const KILL_TIMEOUT_MS = 2_000;
 /** How long a script that no node had is remembered as missing. */
 const FORGET_MISS_MS = 1_000;
 /** The maximum number of concurrent searches. Beyond it, no node is asked. */
-const MOST_SEARCHES = 64;
+const MAX_SEARCHES = 64;
 
 export class PeerScripts {
   private readonly nodeId: string;
@@ -31,7 +31,7 @@ export class PeerScripts {
   readonly find = (digest: string): Promise<Uint8Array | undefined> => {
     const known = this.searches.get(digest);
     if (known !== undefined) return known;
-    if (this.searches.size >= MOST_SEARCHES) return Promise.resolve(undefined);
+    if (this.searches.size >= MAX_SEARCHES) return Promise.resolve(undefined);
     const search = this.ask(digest);
     this.searches.set(digest, search);
     void search.then((text) => {

@@ -21,13 +21,13 @@ import { lackOfDisk } from '../reports/status/sentences.js';
 import { STANDARD_LAYOUT } from '../store/segments/layout.js';
 import { CopyKeeper, type CopyKeeperDeps } from './copy-keeper.js';
 
-const LOOK_AT_DISK_MS = 10_000;
-const TELL_PROGRESS_MS = 2_000;
+const DISK_CHECK_MS = 10_000;
+const PROGRESS_INTERVAL_MS = 2_000;
 /**
  * The disk space needed, as a multiple of what the node holds: its images, a journal of the same size, and what is
  * being written.
  */
-const ROOM_WITH_JOURNAL = 2.5;
+const JOURNAL_DISK_FACTOR = 2.5;
 
 export interface PersistenceDeps extends Pick<CopyKeeperDeps, 'isClusterServing' | 'settleMs'> {
   readonly self: GroupMember;
@@ -43,7 +43,7 @@ export interface PersistenceDeps extends Pick<CopyKeeperDeps, 'isClusterServing'
   readonly checkpoints: () => Checkpoints | undefined;
   readonly codecOf: ReplayDeps['codecOf'];
   /** Prints a line for the operator who is waiting for the node. */
-  readonly say: (line: string) => void;
+  readonly print: (line: string) => void;
 }
 
 export class Persistence {
@@ -77,7 +77,7 @@ export class Persistence {
     const persist = this.deps.persist();
     // A cache grows to its limit, so a disk that is too small for the limit is reported from the start.
     const bytes = maxBytes === Infinity ? heldBytes() : maxBytes;
-    const withJournal = ROOM_WITH_JOURNAL * bytes + 2 * DISK_RULES.leastJournalBytes;
+    const withJournal = JOURNAL_DISK_FACTOR * bytes + 2 * DISK_RULES.minJournalBytes;
     const neededBytes = Math.ceil(persist === 'off' ? 0 : persist === 'stop' ? bytes : withJournal);
     const { unsavedGroups = 0, failure = '' } = this.deps.checkpoints() ?? {};
     return { persist, neededBytes, freeBytes: this.freeBytes, unsavedGroups, failure };
@@ -87,13 +87,13 @@ export class Persistence {
    * Reads the files without modifying the directory, which another process may still own. Rejects with CONFIG_INVALID.
    */
   async read(): Promise<void> {
-    const { self, say } = this.deps;
+    const { self, print } = this.deps;
     const startedAtMs = performance.now();
     const refuse = (error: unknown): never => this.refuse(reasonOf(error), READABLE);
     const [groups, files] = await Promise.all([this.folder.groups(), this.folder.journalFiles()]).catch(refuse);
-    const progress = new Progress(say);
+    const progress = new Progress(print);
     let left = groups.length + files.length;
-    const onFile = (): void => progress.maybeSay(`${self.nodeId} is loading its values: ${left--} files left`);
+    const onFile = (): void => progress.maybeLog(`${self.nodeId} is loading its values: ${left--} files left`);
     this.isReading = true;
     const read = await this.readImages(groups, files.length > 0, onFile);
     const { images, journal } = await this.replay(read, files, onFile);
@@ -104,7 +104,7 @@ export class Persistence {
     this.isReading = false;
     const bytes = images.reduce((sum, image) => sum + heldBytesOf(image), 0);
     const time = presentTime(performance.now() - startedAtMs);
-    if (bytes > 0) say(`${self.nodeId} has loaded its values, ${presentBytes(bytes)}, in ${time}`);
+    if (bytes > 0) print(`${self.nodeId} has loaded its values, ${presentBytes(bytes)}, in ${time}`);
   }
 
   private async readImages(
@@ -124,7 +124,7 @@ export class Persistence {
       if (bytes + more <= maxBytes || image.cut !== undefined) {
         bytes += image.cut === undefined ? more : 0;
         images.push(image);
-      } else if (image.lives.length === 0 || (image.hasDeparted === true && !hasJournal)) {
+      } else if (image.incarnations.length === 0 || (image.hasDeparted === true && !hasJournal)) {
         discard(image, this.restoredImages.pool);
         this.unread.push(group);
       } else this.refuseForMemory();
@@ -157,7 +157,7 @@ export class Persistence {
       logger.warn({ file }, 'a journal file is corrupt or missing: the affected data is resynced from other nodes');
     }
     const found = replay.finish();
-    const needed = found.images.filter(({ lives }) => lives.length > 0);
+    const needed = found.images.filter(({ incarnations }) => incarnations.length > 0);
     if (needed.reduce((sum, image) => sum + heldBytesOf(image), 0) > maxBytes) this.refuseForMemory();
     return found;
   }
@@ -167,9 +167,9 @@ export class Persistence {
     this.copies.hold();
     this.later(() => this.folder.removeUnfinished());
     for (const group of this.unread) this.remove(group);
-    const look = (): void => this.later(() => this.lookAtDisk());
-    look();
-    this.timer = setInterval(look, LOOK_AT_DISK_MS).unref();
+    const check = (): void => this.later(() => this.checkDisk());
+    check();
+    this.timer = setInterval(check, DISK_CHECK_MS).unref();
     await this.chores;
     this.deps.checkpoints()?.open();
   }
@@ -183,16 +183,16 @@ export class Persistence {
    * Writes the images, after `stop`. If one cannot be written, it writes the others and then rejects with DISK_FULL.
    */
   async write(all: readonly GroupImage[]): Promise<void> {
-    const { self, say, checkpoints } = this.deps;
+    const { self, print, checkpoints } = this.deps;
     const { others: images = all, closed } = checkpoints()?.finish(all) ?? {};
     const startedAtMs = performance.now();
-    const progress = new Progress(say);
+    const progress = new Progress(print);
     const total = images.reduce((sum, image) => sum + heldBytesOf(image), 0);
     let written = 0;
     const onWritten = (bytes: number): void => {
       written += bytes;
       const left = presentBytes(Math.max(0, total - written));
-      progress.maybeSay(`${self.nodeId} is writing its values: ${left} left; a second signal stops it without them`);
+      progress.maybeLog(`${self.nodeId} is writing its values: ${left} left; a second signal stops it without them`);
     };
     const failures: unknown[] = [];
     if (images.length > 0) await this.copies.releaseIfServed();
@@ -205,12 +205,12 @@ export class Persistence {
     }
     if (failures.length > 0) {
       const what = `${failures.length} value files could not be written to ${this.folder.path}`;
-      const way =
+      const remedy =
         'they are rebuilt from the other nodes if enough of those have theirs; free some disk space, or use --persist off';
-      throw new DcacheError('DISK_FULL', `${what} (${reasonOf(failures[0])}): ${way}`);
+      throw new DcacheError('DISK_FULL', `${what} (${reasonOf(failures[0])}): ${remedy}`);
     }
     const time = presentTime(performance.now() - startedAtMs);
-    if (written > 0) say(`${self.nodeId} has written its values, ${presentBytes(written)}, in ${time}`);
+    if (written > 0) print(`${self.nodeId} has written its values, ${presentBytes(written)}, in ${time}`);
   }
 
   private async readGroup(group: number): Promise<ReadImage | undefined> {
@@ -235,9 +235,12 @@ export class Persistence {
   }
 
   /** Refuses to start, because continuing without the values would lose them for a reason that the operator can fix. */
-  private refuse(why: string, way: string): never {
+  private refuse(why: string, remedy: string): never {
     const what = `the values in ${this.folder.path} cannot be read (${why})`;
-    throw new DcacheError('CONFIG_INVALID', `${what}: ${way}, or remove that directory to start the node without them`);
+    throw new DcacheError(
+      'CONFIG_INVALID',
+      `${what}: ${remedy}, or remove that directory to start the node without them`,
+    );
   }
 
   private remove(group: number): void {
@@ -247,7 +250,7 @@ export class Persistence {
     this.later(() => removed);
   }
 
-  private async lookAtDisk(): Promise<void> {
+  private async checkDisk(): Promise<void> {
     this.freeBytes = await this.folder.availableBytes();
     const lack = lackOfDisk(this.deps.self.nodeId, this.report);
     if (lack !== undefined && !this.hasWarned) this.deps.logger.warn({ folder: this.folder.path }, lack);
@@ -265,16 +268,16 @@ const READABLE = 'start the node as the user who owns its data directory';
 
 /** Reports progress, but stays silent for work that finishes quickly. */
 class Progress {
-  private readonly say: (line: string) => void;
-  private saidAtMs = performance.now();
+  private readonly print: (line: string) => void;
+  private loggedAtMs = performance.now();
 
-  constructor(say: (line: string) => void) {
-    this.say = say;
+  constructor(print: (line: string) => void) {
+    this.print = print;
   }
 
-  maybeSay(line: string): void {
-    if (performance.now() - this.saidAtMs < TELL_PROGRESS_MS) return;
-    this.saidAtMs = performance.now();
-    this.say(line);
+  maybeLog(line: string): void {
+    if (performance.now() - this.loggedAtMs < PROGRESS_INTERVAL_MS) return;
+    this.loggedAtMs = performance.now();
+    this.print(line);
   }
 }

@@ -38,7 +38,7 @@ export class RaftPlane implements NodePlane, DataPlane {
     settings,
     logger,
     metrics,
-    speaker,
+    nodeIdentity,
     control,
     submit,
     security,
@@ -49,7 +49,7 @@ export class RaftPlane implements NodePlane, DataPlane {
     onFailure,
   }: NodePlaneDeps) {
     this.forwarder = new LinkForwarder({
-      self: { clusterId: () => this.currentView?.clusterId ?? '', clientAddress: speaker.clientAddress },
+      self: { clusterId: () => this.currentView?.clusterId ?? '', clientAddress: nodeIdentity.clientAddress },
       logger: logger.child('forwarder'),
       metrics,
       dialer: security.dialer,
@@ -65,8 +65,8 @@ export class RaftPlane implements NodePlane, DataPlane {
       submit,
     });
     this.compression = compression;
-    const news = new KeyEventBuffer(watch);
-    const store: SegmentKvStore = new SegmentKvStore({ packer: compression.packer, news, pool: memory.pool });
+    const keyEvents = new KeyEventBuffer(watch);
+    const store: SegmentKvStore = new SegmentKvStore({ packer: compression.packer, keyEvents, pool: memory.pool });
     this.kvStore = store;
     const stateMachine = new StateMachine(store);
     this.router = new Router({
@@ -83,7 +83,7 @@ export class RaftPlane implements NodePlane, DataPlane {
       logger: logger.child('router'),
       compression,
       scripts,
-      news,
+      keyEvents,
       submit,
     });
     this.dataSide = new DataSide({

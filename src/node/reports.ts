@@ -65,7 +65,7 @@ export interface ReportDeps {
   readonly plane: DataPlane;
   readonly service: Pick<RpcServer, 'isCaughtUp' | 'features' | 'appliedVersion' | 'notServing'>;
   readonly activity: ActivityWatch;
-  readonly speaker: NodeIdentity;
+  readonly nodeIdentity: NodeIdentity;
   /** The dialer for connecting to other nodes. */
   readonly dialer: Dialer;
   /** Returns the control actor, or undefined until the control thread is up. */
@@ -97,7 +97,7 @@ export class Reports {
   }
 
   async ofThisNode(): Promise<NodeReport> {
-    const { config, plane, speaker, persistence, settings } = this.deps;
+    const { config, plane, nodeIdentity, persistence, settings } = this.deps;
     const view = plane.currentView;
     const control = this.deps.control();
     const [raft, sending] = await Promise.all([control?.status(), control?.snapshotsInFlight()]);
@@ -108,9 +108,9 @@ export class Reports {
       raftId: view?.raftId ?? 0,
       up: true,
       pid: process.pid,
-      clientAddress: speaker.clientAddress,
-      controlAddress: speaker.controlAddress,
-      httpAddress: speaker.httpAddress,
+      clientAddress: nodeIdentity.clientAddress,
+      controlAddress: nodeIdentity.controlAddress,
+      httpAddress: nodeIdentity.httpAddress,
       redisAddress: this.deps.redisAddress(),
       sentinel: this.deps.sentinel(),
       settings: this.deps.service.isCaughtUp
@@ -142,7 +142,7 @@ export class Reports {
       ecc: plane.ecc && config.ecc && { ...eccReport(plane.ecc, config.ecc), persistence: persistence?.report },
       supervised: this.deps.restart !== undefined,
       startCommand: this.deps.startCommand,
-      workerOf: isAdditionalWorker(config.nodeId, speaker) ? speaker.machine : undefined,
+      workerOf: isAdditionalWorker(config.nodeId, nodeIdentity) ? nodeIdentity.machine : undefined,
       snapshots: (sending ?? []).flatMap((snapshot) => snapshotReport(snapshot, view)),
     };
   }

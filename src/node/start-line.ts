@@ -32,7 +32,7 @@ function tlsFlag({ security }: NodeConfig): string {
 }
 
 /** Settings that are either emitted first with their resolved values, or that apply only to the original start. */
-const SAID_OTHERWISE: readonly SettingName[] = [
+const SPECIAL_SETTINGS: readonly SettingName[] = [
   'id',
   'mode',
   'nodes',
@@ -50,13 +50,13 @@ export function startLine(options: NodeOptions, config: NodeConfig, program: str
   const nodeId = machine?.id ?? config.nodeId;
   const { dataFolder } = machine ?? config;
   const { peers = [], configFile } = options;
-  const place = peers.length > 0 ? ['--peers', peers.join(',')] : ['--nodes', String(founders.length)];
+  const peerFlags = peers.length > 0 ? ['--peers', peers.join(',')] : ['--nodes', String(founders.length)];
   const code = ecc === undefined ? [] : ['--k', String(ecc.k), '--m', String(ecc.m)];
-  const others = SETTING_NAMES.filter((name) => !SAID_OTHERWISE.includes(name)).flatMap((name) =>
+  const others = SETTING_NAMES.filter((name) => !SPECIAL_SETTINGS.includes(name)).flatMap((name) =>
     wordsOf(name, options),
   );
   const words = [
-    ...['node', 'start', '--id', nodeId, '--mode', mode, ...place, ...code, '--data-dir', resolve(dataFolder)],
+    ...['node', 'start', '--id', nodeId, '--mode', mode, ...peerFlags, ...code, '--data-dir', resolve(dataFolder)],
     ...(configFile === undefined ? [] : ['--config', resolve(configFile)]),
     ...others,
   ];

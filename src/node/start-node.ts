@@ -31,15 +31,15 @@ export async function startNode(options: NodeOptions, listener: NodeListener, pr
   };
   if (fixed !== undefined || options.listen !== undefined) return startAt(fixed ?? 1);
 
-  const places = options.peers === undefined ? nodesOf(options) : 1;
-  for (let number = 1; number <= places; number++) {
+  const candidates = options.peers === undefined ? nodesOf(options) : 1;
+  for (let number = 1; number <= candidates; number++) {
     try {
       return await startAt(number);
     } catch (error) {
       // Binding decides the race for a node id, and the loser tries the next one.
       if (!(error instanceof DcacheError && (error.code === 'PORT_IN_USE' || error.code === 'NODE_ID_IN_USE')))
         throw error;
-      if (number === places) throw allTaken(places, error);
+      if (number === candidates) throw allTaken(candidates, error);
     }
   }
   throw new DcacheError('CONFIG_INVALID', '--nodes must be at least 1');
@@ -90,10 +90,10 @@ function logLimits({ memoryRules, cgroup, connections }: NodeConfig, logger: Log
   }
 }
 
-function allTaken(places: number, cause: DcacheError): DcacheError {
+function allTaken(candidates: number, cause: DcacheError): DcacheError {
   return new DcacheError(
     'PORT_IN_USE',
-    `all ${places} node ids of the default layout are in use (${cause.message}). The cluster is complete; ` +
+    `all ${candidates} node ids of the default layout are in use (${cause.message}). The cluster is complete; ` +
       'for a larger one start every node with --nodes N, and for a custom layout give --id, --listen, ' +
       '--control-listen and --peers',
     { cause },

@@ -9,7 +9,7 @@ import { TimeChart } from './time-chart.js';
 import { joined, since } from './timelines.js';
 
 const PERIOD_MS = 2_000;
-const PATIENCE_MS = 5_000;
+const MAX_WAIT_MS = 5_000;
 /** The powers of two up to 16 TiB. */
 const POWERS = Array.from({ length: 45 }, (_, power) => 2 ** power);
 const HEALTH_CLASSES = { HEALTHY: 'well', DEGRADED: 'strained', UNAVAILABLE: 'bad' } as const;
@@ -168,7 +168,7 @@ async function ask(): Promise<void> {
   const since = timeline?.endMs.at(-1) ?? 0;
   // A relative URL would inherit a password in the page's address, which `fetch` rejects.
   const response = await fetch(new URL(`/overview.json?since=${since}`, location.origin), {
-    signal: AbortSignal.timeout(PATIENCE_MS),
+    signal: AbortSignal.timeout(MAX_WAIT_MS),
   });
   const answer = (await response.json()) as Overview | { readonly error: string };
   if ('error' in answer) throw new Error(answer.error);

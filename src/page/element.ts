@@ -32,15 +32,15 @@ export function table(
   words: readonly string[] = [],
   { heading = (name) => name, total }: TableOptions = {},
 ): HTMLElement {
-  const look = (column: number): Record<string, string> =>
+  const style = (column: number): Record<string, string> =>
     words.includes(head[column] ?? '') ? { class: 'words' } : {};
-  const headings = head.map((cell, i) => element('th', { scope: 'col', ...look(i) }, heading(cell)));
+  const headings = head.map((cell, i) => element('th', { scope: 'col', ...style(i) }, heading(cell)));
   const rowOf = ([first, ...cells]: readonly Child[]): HTMLElement =>
     element(
       'tr',
       {},
-      element('th', { scope: 'row', ...look(0) }, first),
-      ...cells.map((cell, i) => element('td', look(i + 1), cell)),
+      element('th', { scope: 'row', ...style(0) }, first),
+      ...cells.map((cell, i) => element('td', style(i + 1), cell)),
     );
   return element(
     'div',

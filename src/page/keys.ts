@@ -8,7 +8,7 @@ import type { ShownKey, ShownKeys } from '../reports/key-lookup.js';
 import { type Child, element, table } from './element.js';
 import { term } from './meanings.js';
 
-const PATIENCE_MS = 10_000;
+const MAX_WAIT_MS = 10_000;
 const LONGEST = 120;
 
 const typed = element('input', {
@@ -72,7 +72,7 @@ async function ask<Answer extends ShownKey | ShownKeys>(path: string, question: 
     method: 'POST',
     headers: { 'content-type': 'application/json' },
     body: JSON.stringify(question),
-    signal: AbortSignal.timeout(PATIENCE_MS),
+    signal: AbortSignal.timeout(MAX_WAIT_MS),
   });
   const answer = (await response.json()) as Answer | { readonly error: string };
   if ('error' in answer) throw new Error(answer.error);

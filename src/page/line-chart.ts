@@ -2,23 +2,23 @@
 import uPlot from 'uplot';
 import { amount } from '../base/amounts.js';
 import type { LineChart } from '../bench/report/page/chart.js';
-import { Plot, type Look, type Options } from './plot.js';
+import { Plot, type PlotTheme, type Options } from './plot.js';
 
 const HEIGHT = 330;
 const PERCENTILES = [0, 50, 90, 99, 99.9, 99.99, 99.999];
 /** The radius of an event's numbered label. */
 const LABEL_RADIUS = 9;
 
-export function drawLines(place: HTMLElement, chart: LineChart): void {
+export function drawLines(container: HTMLElement, chart: LineChart): void {
   const at = (x: number): number => (chart.x.scale === 'percentiles' ? nines(x, chart.x.most) : x);
   const lines = chart.lines.map(({ points }) => points.map(([x, y]) => [at(x), y] as const));
   const tables = lines.map((points): uPlot.AlignedData => {
     // The two points of a step have the same x, so the later one is shifted slightly.
-    const places = points.map(([x], i) => (i > 0 && points[i - 1]?.[0] === x ? x + 1e-9 : x));
-    return [places, points.map(([, y]) => y)];
+    const positions = points.map(([x], i) => (i > 0 && points[i - 1]?.[0] === x ? x + 1e-9 : x));
+    return [positions, points.map(([, y]) => y)];
   });
   const data = tables.length === 0 ? ([[]] as uPlot.AlignedData) : uPlot.join(tables);
-  new Plot(place, HEIGHT, (look) => optionsOf(chart, look), data);
+  new Plot(container, HEIGHT, (style) => optionsOf(chart, style), data);
 }
 
 /** Returns the number of nines in a percentile. The maximum gets its own position after the last. */
@@ -26,7 +26,7 @@ function nines(percentile: number, most: number): number {
   return percentile >= 100 ? most + 0.5 : Math.min(most, -Math.log10(1 - percentile / 100));
 }
 
-function optionsOf(chart: LineChart, look: Look): Options {
+function optionsOf(chart: LineChart, style: PlotTheme): Options {
   const { x, y, lines } = chart;
   const isLog = y.scale === 'log';
   const shown = PERCENTILES.slice(0, x.most + 2);
@@ -42,9 +42,9 @@ function optionsOf(chart: LineChart, look: Look): Options {
       y: isLog ? { distr: 3 } : { range: (_, __, most) => [0, Math.max(1, (most ?? 0) * 1.08)] },
     },
     axes: [
-      { ...look.axis, label: x.unit, ...(x.scale === 'percentiles' ? percentiles : {}) },
+      { ...style.axis, label: x.unit, ...(x.scale === 'percentiles' ? percentiles : {}) },
       {
-        ...look.axis,
+        ...style.axis,
         label: y.unit,
         size: 66,
         values: (_, ticks) => ticks.map((tick) => (tick === null ? '' : amount(tick))),
@@ -52,13 +52,13 @@ function optionsOf(chart: LineChart, look: Look): Options {
     ],
     series: [
       {},
-      ...lines.map(({ label, series }) => ({ ...look.line(series), label, spanGaps: true, points: { show: false } })),
+      ...lines.map(({ label, series }) => ({ ...style.line(series), label, spanGaps: true, points: { show: false } })),
     ],
-    hooks: { drawClear: [(plot) => shade(plot, chart, look)], draw: [(plot) => markMoments(plot, chart, look)] },
+    hooks: { drawClear: [(plot) => shade(plot, chart, style)], draw: [(plot) => markMoments(plot, chart, style)] },
   };
 }
 
-function shade(plot: uPlot, { shaded }: LineChart, { colour }: Look): void {
+function shade(plot: uPlot, { shaded }: LineChart, { colour }: PlotTheme): void {
   if (shaded === undefined) return;
   const { ctx, bbox } = plot;
   const [from, to] = [plot.valToPos(shaded.from, 'x', true), plot.valToPos(shaded.to, 'x', true)];
@@ -67,7 +67,7 @@ function shade(plot: uPlot, { shaded }: LineChart, { colour }: Look): void {
 }
 
 /** Draws numbered event lines. Neighbouring labels are at different heights, so that both stay readable. */
-function markMoments(plot: uPlot, chart: LineChart, { colour }: Look): void {
+function markMoments(plot: uPlot, chart: LineChart, { colour }: PlotTheme): void {
   const { ctx, bbox } = plot;
   const size = LABEL_RADIUS * devicePixelRatio;
   ctx.save();

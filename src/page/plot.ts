@@ -4,7 +4,7 @@ import uPlot from 'uplot';
 export type Options = Omit<uPlot.Options, 'width' | 'height'>;
 
 /** The appearance defined by the style sheet. */
-export interface Look {
+export interface PlotTheme {
   /** Returns the value of a CSS colour variable. */
   readonly colour: (name: string) => string;
   readonly axis: uPlot.Axis;
@@ -25,19 +25,19 @@ const DASHES: readonly (readonly number[])[] = [
 ];
 
 export class Plot {
-  private readonly place: HTMLElement;
+  private readonly container: HTMLElement;
   private readonly height: number;
-  private readonly options: (look: Look) => Options;
+  private readonly options: (readTheme: PlotTheme) => Options;
   private plot: uPlot | undefined;
   private data: uPlot.AlignedData;
 
-  /** @param place The container, which is in the page or about to be. */
-  constructor(place: HTMLElement, height: number, options: Plot['options'], data: uPlot.AlignedData) {
-    this.place = place;
+  /** @param container The container, which is in the page or about to be. */
+  constructor(container: HTMLElement, height: number, options: Plot['options'], data: uPlot.AlignedData) {
+    this.container = container;
     this.height = height;
     this.options = options;
     this.data = data;
-    new ResizeObserver(() => this.fit()).observe(place);
+    new ResizeObserver(() => this.fit()).observe(container);
     DARK.addEventListener('change', () => this.draw());
   }
 
@@ -49,19 +49,19 @@ export class Plot {
   /** Redraws the plot with fresh options. */
   draw(): void {
     this.plot?.destroy();
-    const { clientWidth: width } = this.place;
+    const { clientWidth: width } = this.container;
     if (width > 0)
-      this.plot = new uPlot({ ...this.options(look()), width, height: this.height }, this.data, this.place);
+      this.plot = new uPlot({ ...this.options(readTheme()), width, height: this.height }, this.data, this.container);
   }
 
   private fit(): void {
-    const { clientWidth: width } = this.place;
+    const { clientWidth: width } = this.container;
     if (this.plot === undefined) this.draw();
     else if (width > 0 && width !== this.plot.width) this.plot.setSize({ width, height: this.height });
   }
 }
 
-function look(): Look {
+function readTheme(): PlotTheme {
   const style = getComputedStyle(document.documentElement);
   const colour = (name: string): string => style.getPropertyValue(name).trim();
   return {

@@ -5,8 +5,8 @@ import { drawRows } from './row-chart.js';
 
 const charts = JSON.parse(document.getElementById('charts')?.textContent ?? '{}') as Readonly<Record<string, Chart>>;
 
-for (const place of document.querySelectorAll<HTMLElement>('[data-chart]')) {
-  const chart = charts[place.dataset['chart'] ?? ''];
-  if (chart?.type === 'lines') drawLines(place, chart);
-  else if (chart?.type === 'rows') drawRows(place, chart);
+for (const container of document.querySelectorAll<HTMLElement>('[data-chart]')) {
+  const chart = charts[container.dataset['chart'] ?? ''];
+  if (chart?.type === 'lines') drawLines(container, chart);
+  else if (chart?.type === 'rows') drawRows(container, chart);
 }

@@ -2,7 +2,7 @@
 import type uPlot from 'uplot';
 import { amount } from '../base/amounts.js';
 import type { RowChart } from '../bench/report/page/chart.js';
-import { Plot, type Look, type Options } from './plot.js';
+import { Plot, type PlotTheme, type Options } from './plot.js';
 
 const ROW_HEIGHT = 46;
 const AXIS_HEIGHT = 100;
@@ -12,15 +12,15 @@ const THIN = 0.08;
 const MARK = 0.13;
 const LETTER_WIDTH = 7.5;
 
-export function drawRows(place: HTMLElement, chart: RowChart): void {
+export function drawRows(container: HTMLElement, chart: RowChart): void {
   const height = AXIS_HEIGHT + ROW_HEIGHT * chart.names.length;
-  new Plot(place, height, (look) => optionsOf(chart, look), [
+  new Plot(container, height, (style) => optionsOf(chart, style), [
     [0, Math.max(chart.most, 1e-9)],
     [null, null],
   ]);
 }
 
-function optionsOf(chart: RowChart, look: Look): Options {
+function optionsOf(chart: RowChart, style: PlotTheme): Options {
   const { names, unit, most } = chart;
   const longest = Math.max(2, ...names.map((name) => name.length));
   return {
@@ -31,9 +31,9 @@ function optionsOf(chart: RowChart, look: Look): Options {
       y: { range: [-0.5, names.length - 0.5], dir: -1 },
     },
     axes: [
-      { ...look.axis, label: unit, space: 70, values: (_, ticks) => ticks.map(amount) },
+      { ...style.axis, label: unit, space: 70, values: (_, ticks) => ticks.map(amount) },
       {
-        ...look.axis,
+        ...style.axis,
         grid: { show: false },
         size: Math.min(150, 16 + LETTER_WIDTH * longest),
         splits: () => names.map((_, row) => row),
@@ -41,11 +41,11 @@ function optionsOf(chart: RowChart, look: Look): Options {
       },
     ],
     series: [{}, {}],
-    hooks: { draw: [(plot) => draw(plot, chart, look)] },
+    hooks: { draw: [(plot) => draw(plot, chart, style)] },
   };
 }
 
-function draw(plot: uPlot, { names, bars, marks }: RowChart, { colour }: Look): void {
+function draw(plot: uPlot, { names, bars, marks }: RowChart, { colour }: PlotTheme): void {
   const { ctx } = plot;
   const rowHeight = plot.bbox.height / Math.max(1, names.length);
   const across = (value: number): number => plot.valToPos(value, 'x', true);
@@ -57,13 +57,13 @@ function draw(plot: uPlot, { names, bars, marks }: RowChart, { colour }: Look): 
     ctx.fillRect(across(from), middle(row) - height / 2, Math.max(1, across(to) - across(from)), height);
   }
   ctx.fillStyle = ctx.strokeStyle = colour('--ink');
-  for (const { row, at, look } of marks) {
-    const [x, y, size] = [across(at), middle(row) + (look === 'dot' ? 0 : rowHeight * 0.36), rowHeight * MARK];
+  for (const { row, at, style } of marks) {
+    const [x, y, size] = [across(at), middle(row) + (style === 'dot' ? 0 : rowHeight * 0.36), rowHeight * MARK];
     ctx.beginPath();
-    if (look === 'dot') ctx.arc(x, y, size, 0, 2 * Math.PI);
-    else if (look === 'floor') triangle(ctx, x, y, size);
+    if (style === 'dot') ctx.arc(x, y, size, 0, 2 * Math.PI);
+    else if (style === 'floor') triangle(ctx, x, y, size);
     else diamond(ctx, x, y, size);
-    if (look === 'copies') ctx.stroke();
+    if (style === 'copies') ctx.stroke();
     else ctx.fill();
   }
   ctx.restore();

@@ -200,10 +200,11 @@ const STATES: Readonly<Record<string, string>> = { joining: 'resyncing', out: 'o
 
 function partIn({ positions }: GroupOverview, nodeId: string): Child {
   const led = positions.flatMap(({ primary }, position) => (primary === nodeId ? position : []));
-  const place = positions.findIndex(({ holder }) => holder === nodeId);
-  const own = positions[place];
-  const holds = own === undefined ? '' : (STATES[own.state] ?? (own.role === 'parity' ? 'parity' : `data ${place}`));
-  const inPlace = led.filter((position) => position !== place);
+  const shardPosition = positions.findIndex(({ holder }) => holder === nodeId);
+  const own = positions[shardPosition];
+  const holds =
+    own === undefined ? '' : (STATES[own.state] ?? (own.role === 'parity' ? 'parity' : `data ${shardPosition}`));
+  const inPlace = led.filter((position) => position !== shardPosition);
   const leads = inPlace.length === 0 ? '' : `primary of ${inPlace.join(', ')}`;
   return [holds, leads].filter((part) => part !== '').join('; ') || '–';
 }

@@ -2,7 +2,7 @@
 import type uPlot from 'uplot';
 import { element } from './element.js';
 import { term } from './meanings.js';
-import { Plot, type Look, type Options } from './plot.js';
+import { Plot, type PlotTheme, type Options } from './plot.js';
 
 export interface TimeChartOptions {
   readonly title: string;
@@ -46,9 +46,9 @@ export class TimeChart {
 
   constructor(options: TimeChartOptions) {
     this.options = options;
-    const place = element('div', { class: 'plot', 'aria-hidden': 'true' });
-    this.node = element('figure', {}, element('h3', {}, term(options.title)), this.summary, place);
-    this.plot = new Plot(place, HEIGHT, (look) => this.plotOptions(look), [[]]);
+    const container = element('div', { class: 'plot', 'aria-hidden': 'true' });
+    this.node = element('figure', {}, element('h3', {}, term(options.title)), this.summary, container);
+    this.plot = new Plot(container, HEIGHT, (style) => this.plotOptions(style), [[]]);
   }
 
   /** @param times The timestamps in ms since the Unix epoch. */
@@ -61,7 +61,7 @@ export class TimeChart {
     this.plot.draw();
   }
 
-  private plotOptions({ axis, line }: Look): Options {
+  private plotOptions({ axis, line }: PlotTheme): Options {
     const { present, least, steps } = this.options;
     return {
       // This leaves space for the last label of the axis.

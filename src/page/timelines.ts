@@ -11,17 +11,17 @@ type ReceivedTimeline = Omit<Timeline, 'residentBytes'> & Partial<Timeline>;
 
 /** Merges new samples into the known ones. The most recent known samples are sent again and may have changed. */
 export function joined(known: Timeline | undefined, received: ReceivedTimeline): Timeline {
-  const news = { ...received, residentBytes: received.residentBytes ?? received.endMs.map(() => null) };
-  if (known === undefined) return news;
-  const from = news.endMs[0] ?? Infinity;
-  const last = news.endMs.at(-1) ?? known.endMs.at(-1) ?? 0;
+  const incoming = { ...received, residentBytes: received.residentBytes ?? received.endMs.map(() => null) };
+  if (known === undefined) return incoming;
+  const from = incoming.endMs[0] ?? Infinity;
+  const last = incoming.endMs.at(-1) ?? known.endMs.at(-1) ?? 0;
   const spanOf = (endMs: number | null | undefined): number => Math.ceil((endMs ?? 0) / LONG_SPAN_MS);
   const kept = known.endMs.map((endMs, i) => {
     if (endMs === null || endMs >= from || endMs <= last - DAY_MS) return false;
     return endMs > last - HOUR_MS || spanOf(endMs) !== spanOf(known.endMs[i + 1]);
   });
-  const columns = Object.keys(news) as TimelineColumn[];
-  const entries = columns.map((name) => [name, [...known[name].filter((_, i) => kept[i]), ...news[name]]]);
+  const columns = Object.keys(incoming) as TimelineColumn[];
+  const entries = columns.map((name) => [name, [...known[name].filter((_, i) => kept[i]), ...incoming[name]]]);
   return Object.fromEntries(entries) as Timeline; // The columns are the same.
 }
 

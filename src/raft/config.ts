@@ -24,7 +24,7 @@ export interface RaftConfig {
    * The maximum factor by which the election timeout is temporarily stretched after a leader was silent for long but
    * turned out to be alive, or after a slow vote (base/adaptive-timeout.ts). The default of 1 disables this.
    */
-  readonly maxPatience?: number;
+  readonly maxTimeoutFactor?: number;
   readonly storage: RaftStorage;
   /** The source of the randomized election timeouts, used only by this node. */
   readonly prng: Prng;
@@ -84,7 +84,7 @@ export function resolveConfig(config: RaftConfig): ResolvedConfig {
     id: config.id,
     electionTicks: config.electionTicks,
     heartbeatTicks: config.heartbeatTicks,
-    maxPatience: config.maxPatience ?? 1,
+    maxTimeoutFactor: config.maxTimeoutFactor ?? 1,
     storage: config.storage,
     prng: config.prng,
     applied: config.applied ?? 0,
@@ -105,7 +105,7 @@ export function resolveConfig(config: RaftConfig): ResolvedConfig {
   assert(Number.isSafeInteger(resolved.id) && resolved.id > 0, 'a raft id is a positive safe integer');
   assert(resolved.heartbeatTicks > 0, 'heartbeatTicks is positive');
   assert(resolved.electionTicks > resolved.heartbeatTicks, 'electionTicks is above heartbeatTicks');
-  assert(resolved.maxPatience >= 1, 'patience only lengthens a timeout');
+  assert(resolved.maxTimeoutFactor >= 1, 'patience only lengthens a timeout');
   assert(resolved.maxCommittedBytesPerReady > 0, 'maxCommittedBytesPerReady is positive');
   assert(resolved.maxInflightAppends > 0, 'maxInflightAppends is positive');
   assert(resolved.maxInflightBytes >= resolved.maxAppendBytes, 'maxInflightBytes is at least maxAppendBytes');

@@ -82,8 +82,8 @@ export class RaftCore {
     this.id = config.id;
     this.log = new RaftLog(config.storage, config.maxCommittedBytesPerReady);
     this.tracker = new Tracker(config);
-    const { electionTicks, maxPatience } = config;
-    this.patience = new AdaptiveTimeout(electionTicks, maxPatience, REMEMBERED_TIMEOUTS * electionTicks);
+    const { electionTicks, maxTimeoutFactor } = config;
+    this.patience = new AdaptiveTimeout(electionTicks, maxTimeoutFactor, REMEMBERED_TIMEOUTS * electionTicks);
   }
 
   onTick(): void {

@@ -48,8 +48,12 @@ export function extentAfter(extent: LogExtent, batch: LogBatch): LogExtent {
     assert(entry.term >= end.term && entry.term >= base.term, 'terms never decrease along the log');
     end = { index: entry.index, term: entry.term };
   }
-  const told = batch.hardState ?? extent.hardState;
-  const hardState = { term: told.term, vote: told.vote, commit: Math.max(told.commit, commit) };
+  const effectiveState = batch.hardState ?? extent.hardState;
+  const hardState = {
+    term: effectiveState.term,
+    vote: effectiveState.vote,
+    commit: Math.max(effectiveState.commit, commit),
+  };
   const after = { base, last: end, hardState, snapshot };
   assert(hardState.term >= extent.hardState.term, 'the term never decreases');
   assert(!batch.hardState || batch.hardState.commit >= commit, 'the commit index never decreases');

@@ -198,7 +198,7 @@ export class RawNode {
     for (const response of steps) onStored(this.core, response);
   }
 
-  /** The factor by which this node currently stretches its timeouts; see `maxPatience`. */
+  /** The factor by which this node currently stretches its timeouts; see `maxTimeoutFactor`. */
   get patience(): number {
     return this.core.timeoutFactorNow;
   }

@@ -55,12 +55,12 @@ export function recoveryProgress(reports: readonly FeederReport[]): readonly Nod
  *   report the same stream, one of which is no longer primary, the more advanced report is used.
  */
 export function transfersInProgress(reports: readonly FeederReport[]): readonly Transfer[] {
-  const lives = new Map(reports.map(({ nodeId, ecc }) => [nodeId, ecc?.incarnation]));
+  const incarnations = new Map(reports.map(({ nodeId, ecc }) => [nodeId, ecc?.incarnation]));
   const streams = new Map<string, Transfer>();
   for (const transfer of reports.flatMap(({ ecc }) => ecc?.transfers ?? [])) {
     const { group, position, nodeId, incarnation } = transfer;
-    const life = lives.get(nodeId);
-    if (life !== undefined && life !== incarnation) continue;
+    const current = incarnations.get(nodeId);
+    if (current !== undefined && current !== incarnation) continue;
     const name = `${group} ${position} ${nodeId}`;
     const known = streams.get(name);
     if (known === undefined || known.doneBytes < transfer.doneBytes) streams.set(name, transfer);

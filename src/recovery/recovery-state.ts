@@ -134,18 +134,18 @@ function snapshotTo(nodes: readonly RecoveryReport[], nodeId: string): Recoverin
 
 function inEccMode(node: RecoveryReport, cluster: RecoveringCluster, map: MapReport): RecoveringNode {
   const { nodeId, up, notServing } = node;
-  const places = positionsOf(map, nodeId);
-  if (!up) return nodeAt(nodeId, 'down', places.length);
+  const positions = positionsOf(map, nodeId);
+  if (!up) return nodeAt(nodeId, 'down', positions.length);
   const bytes = bytesOf(cluster, nodeId);
-  const own = places.filter(({ incarnation }) => incarnation === node.ecc?.incarnation);
+  const own = positions.filter(({ incarnation }) => incarnation === node.ecc?.incarnation);
   const inSync = own.filter(({ state }) => state === 'in-sync');
   const joining = own.filter(({ state }) => state === 'joining');
   const streams = transfersInProgress(cluster.nodes).filter((stream) => stream.nodeId === nodeId);
   const sent = joining.reduce((sum, { group }) => sum + sentOf(streams, group), inSync.length);
   const at = (stage: RecoveryStage): RecoveringNode => ({
-    ...nodeAt(nodeId, stage, places.length),
+    ...nodeAt(nodeId, stage, positions.length),
     done: inSync.length,
-    fraction: places.length === 0 ? 1 : sent / places.length,
+    fraction: positions.length === 0 ? 1 : sent / positions.length,
     bytes,
   });
   if (notServing !== '') return { ...at(obstacleOf(node)), reason: notServing };

@@ -54,8 +54,8 @@ export class TransferWatch {
     const name = nameOf(progress);
     const known = this.watched.get(name);
     // The progress of a restarted stream counts from its own start.
-    const goesOn = known !== undefined && known.progress.doneBytes <= progress.doneBytes;
-    const points = (goesOn ? known.points : []).filter(({ atMs }) => nowMs - atMs <= WINDOW_MS);
+    const isContinued = known !== undefined && known.progress.doneBytes <= progress.doneBytes;
+    const points = (isContinued ? known.points : []).filter(({ atMs }) => nowMs - atMs <= WINDOW_MS);
     const last = points.at(-1);
     if (last === undefined || nowMs - last.atMs >= STEP_MS) points.push({ atMs: nowMs, doneBytes: progress.doneBytes });
     this.watched.set(name, { progress, points });

@@ -4,7 +4,7 @@
  */
 
 const BUDGET_BYTES = 16 * 1024 ** 2;
-const MOST_SHARE_OF_LIMIT = 1 / 32;
+const MAX_SHARE_OF_LIMIT = 1 / 32;
 /** A partition counts as busy until the end of the period after its last write. */
 const PERIOD_MS = 500;
 
@@ -25,6 +25,6 @@ export class DeadByteBudget {
     }
     if (this.countedIn.get(partition) !== period) this.busy++;
     this.countedIn.set(partition, period);
-    return Math.min(BUDGET_BYTES, limitBytes * MOST_SHARE_OF_LIMIT) / Math.max(this.busy, this.busyBefore);
+    return Math.min(BUDGET_BYTES, limitBytes * MAX_SHARE_OF_LIMIT) / Math.max(this.busy, this.busyBefore);
   }
 }

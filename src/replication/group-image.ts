@@ -29,14 +29,14 @@ export interface PartitionImage {
 /** The state that a node's roles in a group leave behind. */
 export interface GroupHoldings {
   readonly group: number;
-  readonly place: number;
+  readonly shardPosition: number;
   /** The group's log starts at that time. */
   readonly logStarts: readonly number[];
   /**
    * The incarnations for which this image has everything that they acknowledged. If empty, the image holds only bytes
    * that a learner need not be sent.
    */
-  readonly lives: readonly Incarnation[];
+  readonly incarnations: readonly Incarnation[];
   /** Whether the node had handed the group over, so that k other nodes were in sync without it (I35). */
   readonly hasDeparted?: boolean;
   readonly partitions: readonly PartitionImage[];
@@ -45,7 +45,7 @@ export interface GroupHoldings {
 }
 
 /** Identifies the node and shard position that an image belongs to. */
-export interface ImageHead extends Pick<GroupHoldings, 'group' | 'place' | 'logStarts'> {
+export interface ImageHead extends Pick<GroupHoldings, 'group' | 'shardPosition' | 'logStarts'> {
   readonly clusterId: ClusterId;
   readonly nodeId: NodeId;
   /** The index up to which the map was applied. Earlier maps are history that a node replays at startup. */
@@ -54,7 +54,7 @@ export interface ImageHead extends Pick<GroupHoldings, 'group' | 'place' | 'logS
 
 /** The name by which the journal marks the point among its records at which an image was taken. */
 export interface CutName {
-  readonly life: number;
+  readonly incarnation: number;
   readonly serial: number;
 }
 
@@ -68,8 +68,11 @@ export interface GroupImage extends GroupHoldings, ImageHead {
 export type LiveHoldings = Pick<GroupHoldings, 'partitions' | 'parity'>;
 
 /** Returns the data positions of the partitions of which the holder of a shard position is a member. */
-export function heldPositions({ place, logStarts }: Pick<ImageHead, 'place' | 'logStarts'>): readonly number[] {
-  return place < logStarts.length ? [place] : logStarts.map((_, position) => position);
+export function heldPositions({
+  shardPosition,
+  logStarts,
+}: Pick<ImageHead, 'shardPosition' | 'logStarts'>): readonly number[] {
+  return shardPosition < logStarts.length ? [shardPosition] : logStarts.map((_, position) => position);
 }
 
 /**
@@ -81,15 +84,15 @@ export function isUndecided(image: GroupImage, group: Group, mapIndex: number, s
   const named = [...group.inSync, ...group.joining].find(({ nodeId }) => nodeId === self.nodeId)?.incarnation;
   if (named === self.incarnation) return false;
   const candidates = [named, formerMember(group, self.nodeId)?.incarnation];
-  return mapIndex < image.mapIndex || image.lives.some((life) => candidates.includes(life));
+  return mapIndex < image.mapIndex || image.incarnations.some((incarnation) => candidates.includes(incarnation));
 }
 
 /**
  * Returns the name by which a journal refers to the image. A shutdown image is named by its last incarnation and serial
  * 0 (I36).
  */
-export function nameOf({ cut, lives }: GroupImage): CutName {
-  return cut ?? { life: lives.at(-1) ?? 0, serial: 0 };
+export function nameOf({ cut, incarnations }: GroupImage): CutName {
+  return cut ?? { incarnation: incarnations.at(-1) ?? 0, serial: 0 };
 }
 
 /**
@@ -97,7 +100,7 @@ export function nameOf({ cut, lives }: GroupImage): CutName {
  * since.
  */
 export function fitsPosition(image: GroupImage, group: Group): boolean {
-  return shardPositionOf(group, image.nodeId) === image.place && !hasRestartedEmpty(image, group);
+  return shardPositionOf(group, image.nodeId) === image.shardPosition && !hasRestartedEmpty(image, group);
 }
 
 /** Returns whether a partition in the image has restarted empty since the image was taken. */

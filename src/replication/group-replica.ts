@@ -330,9 +330,9 @@ export class GroupReplica {
   }
 
   private maybeHold(from: GroupMember, append: Append): void {
-    const opensForBackup = append.joinIndex === 0 && append.entries.length === 0;
+    const opensForReplica = append.joinIndex === 0 && append.entries.length === 0;
     const newest = Math.max(this.group.epoch, this.early.get(append.position)?.append.epoch ?? 0);
-    if (opensForBackup && append.epoch > newest) this.early.set(append.position, { from, append });
+    if (opensForReplica && append.epoch > newest) this.early.set(append.position, { from, append });
   }
 
   private takeEarly(): void {

@@ -103,16 +103,17 @@ export class GroupRoles {
    */
   private hasDeparted = false;
   /** The shard position that this node holds or is a learner for. */
-  private readonly place: number;
+  private readonly shardPosition: number;
 
   constructor({ inherited, ...parts }: GroupRolesDeps, group: Group) {
     const { self, k, m, codec, memory } = parts;
-    const place = shardPositionOf(group, self.nodeId);
+    const shardPosition = shardPositionOf(group, self.nodeId);
     const layout = parts.layout ?? STANDARD_LAYOUT;
     this.deps = parts;
     this.group = group;
-    this.place = place;
-    this.parity = place >= k && m > 0 ? new ParityShards(codec, place - k, layout, memory.pool) : undefined;
+    this.shardPosition = shardPosition;
+    this.parity =
+      shardPosition >= k && m > 0 ? new ParityShards(codec, shardPosition - k, layout, memory.pool) : undefined;
     this.reusableShards = this.parity && new ReusableShards(this.parity, k);
     this.holdings = Array.from({ length: k }, () => undefined);
     this.folds = Array.from({ length: k }, (_, position) =>
@@ -202,7 +203,7 @@ export class GroupRoles {
   /** Returns a segment from before this node left the group, if it still has the raw bytes. They are borrowed. */
   keptShard(stripe: number): DataShard | undefined {
     const kept = this.candidates.find(stripe);
-    return kept && { position: this.place, ...kept };
+    return kept && { position: this.shardPosition, ...kept };
   }
 
   *receivers(): IterableIterator<Receiver> {
@@ -229,21 +230,21 @@ export class GroupRoles {
     const hasRestartedEmpty = this.restartsEmpty(group);
     const hasLost = group.lossGeneration !== this.group.lossGeneration;
     const { self, k } = this.deps;
-    const place = shardPositionOf(group, self.nodeId);
+    const shardPosition = shardPositionOf(group, self.nodeId);
     assert(
-      place < 0 || place === this.place,
+      shardPosition < 0 || shardPosition === this.shardPosition,
       'a replica has one position in its group, and another position needs a new replica',
     );
     this.keepReleased(group);
     this.hasDeparted = isFormer(group, self) && !hasLost && (this.hasDeparted || this.isInSync);
     this.group = group;
     const { joinIndex = 0, orphans = [] } = group.joining.find((member) => sameMember(member, self)) ?? {};
-    const isOutOrAnew =
+    const isOutOrRejoining =
       !this.isInSync && !this.hasDeparted && (joinIndex === 0 || joinIndex !== this.attempt || hasLost);
-    if (hasRestartedEmpty || isOutOrAnew) this.layDown();
+    if (hasRestartedEmpty || isOutOrRejoining) this.layDown();
     // The state belongs to what was lost, in any role, or can no longer be used.
-    const isKeptOver = hasRestartedEmpty || place < 0;
-    if (isKeptOver) this.giveUpKept();
+    const isObsolete = hasRestartedEmpty || shardPosition < 0;
+    if (isObsolete) this.giveUpKept();
     // The group continues without these states. Checksums still tell which shards are of use (I61 c).
     if (hasLost) this.retained.dropStates();
     if (joinIndex > 0 && joinIndex !== this.attempt) this.reusableShards?.begin();
@@ -260,13 +261,14 @@ export class GroupRoles {
   }
 
   private keepReleased(next: Group): void {
-    const { place, group } = this;
+    const { shardPosition, group } = this;
     const { k, m, self } = this.deps;
-    if (place >= k) return;
-    const store = this.state(place)?.store;
-    const { length } = membersOf(next, k, place);
-    if (length > m || roleIn(next, k, place, self) !== 'primary') this.released.clear();
-    else if (store !== undefined && length < membersOf(group, k, place).length) this.released.keep(store, 'releasing');
+    if (shardPosition >= k) return;
+    const store = this.state(shardPosition)?.store;
+    const { length } = membersOf(next, k, shardPosition);
+    if (length > m || roleIn(next, k, shardPosition, self) !== 'primary') this.released.clear();
+    else if (store !== undefined && length < membersOf(group, k, shardPosition).length)
+      this.released.keep(store, 'releasing');
   }
 
   /** Frees the memory that this node, while out of the group, retains only to avoid a transfer. */
@@ -295,10 +297,10 @@ export class GroupRoles {
     const partitions = this.holdings.flatMap((_, position) => this.takeOut(position) ?? []);
     this.primaries = [];
     const { id: group, logStarts } = this.group;
-    const lives = partitions.length > 0 ? [this.deps.self.incarnation] : [];
+    const incarnations = partitions.length > 0 ? [this.deps.self.incarnation] : [];
     const parity = this.parity?.takeOut() ?? { shards: [], owed: [] };
-    const { place, hasDeparted, candidates: kept } = this;
-    return { group, place, logStarts, lives, hasDeparted, partitions, parity, kept };
+    const { shardPosition, hasDeparted, candidates: kept } = this;
+    return { group, shardPosition, logStarts, incarnations, hasDeparted, partitions, parity, kept };
   }
 
   private takeOut(position: number): PartitionImage | undefined {
@@ -316,7 +318,7 @@ export class GroupRoles {
    */
   liveHoldings(): LiveHoldings | 'changing' | undefined {
     const partitions: PartitionImage[] = [];
-    for (const position of heldPositions({ place: this.place, logStarts: this.group.logStarts })) {
+    for (const position of heldPositions({ shardPosition: this.shardPosition, logStarts: this.group.logStarts })) {
       const holding = this.holdings[position];
       const state = this.state(position);
       if (state === undefined || (holding?.role === 'receiver' && !holding.receiver.isSettled)) return undefined;
@@ -348,9 +350,10 @@ export class GroupRoles {
    * has a parity position in a group in which one does.
    */
   private restartsEmpty(group: Group): boolean {
-    const place = shardPositionOf(group, this.deps.self.nodeId);
+    const shardPosition = shardPositionOf(group, this.deps.self.nodeId);
     return group.logStarts.some(
-      (start, position) => start !== this.group.logStarts[position] && (place === position || place >= this.deps.k),
+      (start, position) =>
+        start !== this.group.logStarts[position] && (shardPosition === position || shardPosition >= this.deps.k),
     );
   }
 
@@ -447,7 +450,7 @@ export class GroupRoles {
     const { self, k } = this.deps;
     return {
       epoch: group.epoch,
-      backups: membersOf(group, k, position).filter((member) => !sameMember(member, self)),
+      replicas: membersOf(group, k, position).filter((member) => !sameMember(member, self)),
       learners: learnersOf(group, k, position),
       holder: group.holders[position] ?? self.nodeId,
       versionFloor: group.versionFloor,

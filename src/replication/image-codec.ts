@@ -4,7 +4,7 @@
  *
  *   file      := frame(head) partition* batches* frame(contents) block*
  *   frame     := length(4 bytes) hash(4 bytes) payload, padded to a multiple of 8
- *   head      := format(1 byte) clusterId nodeId mapIndex group place logStart* life* (cutLife cutSerial)? numberOfPartitions
+ *   head      := format(1 byte) clusterId nodeId mapIndex group place logStart* life* (cutIncarnation cutSerial)? numberOfPartitions
  *   partition := frame(begin (epoch entry)*) frame(facts isRaw(1 byte) [1 line-sums])*   as sent to a learner (transfer-codec.ts); facts of each sealed segment
  *   batches   := frame(count) frame(name reservedBytes bytes)*        the notes of staged batches, for each partition; formats 3 and 4
  *   contents  := kept:(number serial length checksum)* shards:(number hash (position checksum)*)* owed:(position number checksum)*
@@ -102,10 +102,11 @@ export function cutImage(
   holdings: LiveHoldings,
 ): ImageCut {
   const { partitions, parity } = holdings;
-  const frames = [headFrame({ ...head, lives: [], cut }, partitions)];
+  const frames = [headFrame({ ...head, incarnations: [], cut }, partitions)];
   const blocks: Loan[] = [];
   // The raw bytes that an acting primary keeps beside its parity shard are a cache.
-  const keep = (segment: Segment): boolean => head.place < head.logStarts.length && blocks.push(segment.lend()) > 0;
+  const keep = (segment: Segment): boolean =>
+    head.shardPosition < head.logStarts.length && blocks.push(segment.lend()) > 0;
   for (const partition of partitions)
     for (const each of encodePartition(head.group, partition, keep)) frames.push(each);
   const shards = parity.shards.map((shard) => ({ ...shard, block: new Loan(shard.block) }));
@@ -122,15 +123,15 @@ export function cutImage(
 }
 
 /** Returns whether bytes that belong to the shard position are missing. */
-export function isLacking({ place, logStarts }: ImageHead, { partitions, parity }: LiveHoldings): boolean {
-  if (place >= logStarts.length) return parity.owed.length > 0;
+export function isLacking({ shardPosition, logStarts }: ImageHead, { partitions, parity }: LiveHoldings): boolean {
+  if (shardPosition >= logStarts.length) return parity.owed.length > 0;
   return partitions.some(({ store }) => store.table.droppedCount > 0);
 }
 
 export function writeHead(writer: ByteWriter, head: ImageHead): void {
   writer.lengthAndBytes(new TextEncoder().encode(head.clusterId));
   writeNodeId(writer, head.nodeId);
-  writer.varint(head.mapIndex).varint(head.group).varint(head.place);
+  writer.varint(head.mapIndex).varint(head.group).varint(head.shardPosition);
   writeList(writer, head.logStarts, (index) => writer.varint(index));
 }
 
@@ -143,20 +144,22 @@ export function readHead(reader: ByteReader): ImageHead {
     nodeId: readNodeId(reader),
     mapIndex: reader.varint(),
     group: reader.varint(),
-    place: reader.varint(),
+    shardPosition: reader.varint(),
     logStarts: readList(reader, () => reader.varint()),
   };
 }
 
 function headFrame(
-  image: ImageHead & Pick<GroupImage, 'lives' | 'cut' | 'hasDeparted' | 'history'>,
+  image: ImageHead & Pick<GroupImage, 'incarnations' | 'cut' | 'hasDeparted' | 'history'>,
   partitions: readonly PartitionImage[],
 ): Uint8Array {
   return frame((writer) => {
     const format = image.hasDeparted === true ? FORMAT_OF_DEPARTED : FORMAT;
     writeHead(writer.uint8(format + (hasBatches(partitions) ? WITH_BATCHES : 0)), image);
-    writeList(writer, image.lives, (life) => writer.varint(life));
-    writeList(writer, image.cut ? [image.cut] : [], ({ life, serial }) => writer.varint(life).varint(serial));
+    writeList(writer, image.incarnations, (incarnation) => writer.varint(incarnation));
+    writeList(writer, image.cut ? [image.cut] : [], ({ incarnation, serial }) =>
+      writer.varint(incarnation).varint(serial),
+    );
     writeHistory(writer.varint(partitions.length), image.history);
   });
 }
@@ -325,8 +328,8 @@ class ImageReader {
     const head = {
       ...readHead(reader),
       hasDeparted: format === FORMAT_OF_DEPARTED || format === FORMAT_OF_DEPARTED + WITH_BATCHES,
-      lives: readList(reader, () => readIncarnation(reader)),
-      cut: readList(reader, () => ({ life: reader.varint(), serial: reader.varint() }))[0],
+      incarnations: readList(reader, () => readIncarnation(reader)),
+      cut: readList(reader, () => ({ incarnation: reader.varint(), serial: reader.varint() }))[0],
     };
     const partitionCount = reader.varint();
     const history = readHistory(reader);

@@ -6,7 +6,7 @@
  *   file    := frame* zeros                                      one frame per flush
  *   frame   := offset(4 bytes) length(4 bytes) hash(4 bytes) record*, zero-padded to a multiple of 4
  *   head    := 1 format(1 byte) m previousBytes                  first in each file; the length of the previous file
- *   lives   := 2 mapIndex (incarnation isWhole(1 byte))*         the journal's owners, as named by maps from that index on; the last one counts
+ *   owners  := 2 mapIndex (incarnation isWhole(1 byte))*         the journal's owners, as named by maps from that index on; the last one counts
  *   entry   := 3 group position index epoch bytes                replaces that index and all later ones
  *   durable := 4 group position index                            the log is on the disks of all members up to here
  *   begin   := 5 clusterId nodeId mapIndex group place logStart* the group is empty at this point
@@ -32,7 +32,7 @@ import { readList } from './transfer-codec.js';
 const FORMAT = 1;
 export const FRAME_HEAD_BYTES = 12;
 const WORD_BYTES = 4;
-const KINDS = { head: 1, lives: 2, entry: 3, durable: 4, begin: 5, cut: 6, revoke: 7, history: 8 } as const;
+const KINDS = { head: 1, incarnations: 2, entry: 3, durable: 4, begin: 5, cut: 6, revoke: 7, history: 8 } as const;
 
 export interface JournalIncarnation {
   readonly incarnation: Incarnation;
@@ -42,7 +42,7 @@ export interface JournalIncarnation {
 
 export type JournalRecord =
   | { readonly type: 'head'; readonly m: number; readonly previousBytes: number }
-  | { readonly type: 'lives'; readonly mapIndex: number; readonly lives: readonly JournalIncarnation[] }
+  | { readonly type: 'incarnations'; readonly mapIndex: number; readonly incarnations: readonly JournalIncarnation[] }
   | { readonly type: 'entry'; readonly group: number; readonly position: number; readonly entry: LogEntry }
   | { readonly type: 'durable'; readonly group: number; readonly position: number; readonly index: number }
   | { readonly type: 'begin'; readonly head: ImageHead }
@@ -55,9 +55,11 @@ export function writeRecord(writer: ByteWriter, record: JournalRecord): void {
   switch (record.type) {
     case 'head':
       return void writer.uint8(FORMAT).varint(record.m).varint(record.previousBytes);
-    case 'lives':
+    case 'incarnations':
       writer.varint(record.mapIndex);
-      return writeList(writer, record.lives, (life) => writer.varint(life.incarnation).uint8(life.isWhole ? 1 : 0));
+      return writeList(writer, record.incarnations, (incarnation) =>
+        writer.varint(incarnation.incarnation).uint8(incarnation.isWhole ? 1 : 0),
+      );
     case 'entry': {
       const { index, epoch, bytes } = record.entry;
       return void writer.varint(record.group).varint(record.position).varint(index).varint(epoch).lengthAndBytes(bytes);
@@ -67,7 +69,7 @@ export function writeRecord(writer: ByteWriter, record: JournalRecord): void {
     case 'begin':
       return writeHead(writer, record.head);
     case 'cut':
-      return void writer.varint(record.group).varint(record.name.life).varint(record.name.serial);
+      return void writer.varint(record.group).varint(record.name.incarnation).varint(record.name.serial);
     case 'revoke':
       return void writer.varint(record.group);
     case 'history':
@@ -92,10 +94,13 @@ function readRecord(reader: ByteReader): JournalRecord {
     case KINDS.head:
       readFormat(reader, 'journal of values', FORMAT);
       return { type: 'head', m: reader.varint(), previousBytes: reader.varint() };
-    case KINDS.lives: {
+    case KINDS.incarnations: {
       const mapIndex = reader.varint();
-      const lives = readList(reader, () => ({ incarnation: readIncarnation(reader), isWhole: reader.uint8() === 1 }));
-      return { type: 'lives', mapIndex, lives };
+      const incarnations = readList(reader, () => ({
+        incarnation: readIncarnation(reader),
+        isWhole: reader.uint8() === 1,
+      }));
+      return { type: 'incarnations', mapIndex, incarnations };
     }
     case KINDS.entry: {
       const [group, position] = [reader.varint(), reader.varint()];
@@ -107,7 +112,7 @@ function readRecord(reader: ByteReader): JournalRecord {
     case KINDS.begin:
       return { type: 'begin', head: readHead(reader) };
     case KINDS.cut:
-      return { type: 'cut', group: reader.varint(), name: { life: reader.varint(), serial: reader.varint() } };
+      return { type: 'cut', group: reader.varint(), name: { incarnation: reader.varint(), serial: reader.varint() } };
     case KINDS.revoke:
       return { type: 'revoke', group: reader.varint() };
     case KINDS.history:

@@ -32,15 +32,15 @@ export interface ReplayDeps extends ImageMemory {
 export interface ReadJournal {
   /** The file lengths without torn ends, by ascending file number. */
   readonly files: ReadonlyMap<number, number>;
-  readonly lives: readonly JournalIncarnation[];
-  /** The map index from which `lives` applies. Earlier maps may name other incarnations. */
+  readonly incarnations: readonly JournalIncarnation[];
+  /** The map index from which `incarnations` applies. Earlier maps may name other incarnations. */
   readonly mapIndex: number;
   /** For each group that the journal covers, the first file needed for it. */
   readonly firstFiles: ReadonlyMap<number, number>;
 }
 
 /** The number of records replayed between yields. */
-const RECORDS_A_STEP = 64;
+const RECORDS_PER_STEP = 64;
 
 export class JournalReplay {
   /** The files in which flushed data is missing. */
@@ -51,7 +51,7 @@ export class JournalReplay {
   private readonly groups = new Map<number, ReplayedGroup>();
   private readonly firstFiles = new Map<number, number>();
   private readonly files = new Map<number, number>();
-  private lives: readonly JournalIncarnation[] = [];
+  private incarnations: readonly JournalIncarnation[] = [];
   private mapIndex = 0;
   private m = 0;
 
@@ -70,7 +70,7 @@ export class JournalReplay {
     for (const payload of payloads) {
       for (const record of recordsIn(payload)) {
         this.onRecord(file, record);
-        if (++count % RECORDS_A_STEP === 0) yield;
+        if (++count % RECORDS_PER_STEP === 0) yield;
       }
     }
     if (isDamaged) this.onDamaged(file);
@@ -84,9 +84,9 @@ export class JournalReplay {
 
   /** Hands over all images. `journal` is undefined if there were no files. */
   finish(): { readonly images: readonly ReadImage[]; readonly journal: ReadJournal | undefined } {
-    const { images, files, lives, mapIndex, firstFiles } = this;
+    const { images, files, incarnations, mapIndex, firstFiles } = this;
     for (const [group, replayed] of this.groups) {
-      const finished = replayed.finish(firstFiles.has(group) ? lives : undefined);
+      const finished = replayed.finish(firstFiles.has(group) ? incarnations : undefined);
       const image = { ...finished, mapIndex: Math.max(finished.mapIndex, mapIndex) };
       const other = images.get(group);
       // An image that the journal does not name is from a shutdown or from an earlier incarnation.
@@ -96,7 +96,7 @@ export class JournalReplay {
     }
     return {
       images: [...images.values()],
-      journal: files.size === 0 ? undefined : { files, lives, mapIndex, firstFiles },
+      journal: files.size === 0 ? undefined : { files, incarnations, mapIndex, firstFiles },
     };
   }
 
@@ -106,26 +106,26 @@ export class JournalReplay {
         this.m = record.m;
         if ((this.files.get(file - 1) ?? record.previousBytes) !== record.previousBytes) this.onDamaged(file - 1);
         return;
-      case 'lives':
-        this.lives = record.lives;
+      case 'incarnations':
+        this.incarnations = record.incarnations;
         this.mapIndex = record.mapIndex;
         return;
       case 'entry':
-        return this.spokenFor(record.group)?.append(record.position, record.entry);
+        return this.coveredGroup(record.group)?.append(record.position, record.entry);
       case 'durable':
-        return this.spokenFor(record.group)?.apply(record.position, record.index);
+        return this.coveredGroup(record.group)?.apply(record.position, record.index);
       case 'begin':
         return this.begin(file, this.emptyImage(record.head));
       case 'cut': {
         const image = this.images.get(record.group);
         if (image === undefined) return;
-        const { life, serial } = nameOf(image);
-        if (life !== record.name.life || serial !== record.name.serial) return;
+        const { incarnation, serial } = nameOf(image);
+        if (incarnation !== record.name.incarnation || serial !== record.name.serial) return;
         this.images.delete(record.group);
         return this.begin(file, image);
       }
       case 'history':
-        return this.spokenFor(record.group)?.setHistory(record.history);
+        return this.coveredGroup(record.group)?.setHistory(record.history);
       case 'revoke':
         return void this.firstFiles.delete(record.group);
       default:
@@ -133,7 +133,7 @@ export class JournalReplay {
     }
   }
 
-  private spokenFor(group: number): ReplayedGroup | undefined {
+  private coveredGroup(group: number): ReplayedGroup | undefined {
     return this.firstFiles.has(group) ? this.groups.get(group) : undefined;
   }
 
@@ -161,7 +161,15 @@ export class JournalReplay {
       entries: [],
     }));
     const parity = { shards: [], owed: [] };
-    return { ...head, history: NO_HISTORY, lives: [], partitions, parity, kept: new SegmentCandidates(), damaged: 0 };
+    return {
+      ...head,
+      history: NO_HISTORY,
+      incarnations: [],
+      partitions,
+      parity,
+      kept: new SegmentCandidates(),
+      damaged: 0,
+    };
   }
 }
 
@@ -173,10 +181,11 @@ class ReplayedGroup {
   private readonly partitions = new Map<number, { readonly state: PartitionState; readonly applier: EntryApplier }>();
 
   constructor(image: ReadImage, m: number, deps: ReplayDeps) {
-    const { place, logStarts } = image;
+    const { shardPosition, logStarts } = image;
     const k = logStarts.length;
     this.image = image;
-    this.parity = place < k ? undefined : new ParityShards(deps.codecOf(k, m), place - k, deps.layout, deps.pool);
+    this.parity =
+      shardPosition < k ? undefined : new ParityShards(deps.codecOf(k, m), shardPosition - k, deps.layout, deps.pool);
     this.parity?.putIn(image.parity);
     for (const { position, store, appliedIndex, appliedEpoch, header, entries } of image.partitions) {
       const log = new PartitionLog(appliedIndex, appliedEpoch);
@@ -211,12 +220,12 @@ class ReplayedGroup {
     partition.state.log.dropThrough(index);
   }
 
-  /** @param lives Undefined if the journal does not cover the group. */
-  finish(lives: readonly JournalIncarnation[] | undefined): ReadImage {
+  /** @param incarnations Undefined if the journal does not cover the group. */
+  finish(incarnations: readonly JournalIncarnation[] | undefined): ReadImage {
     const partitions = [...this.partitions].map(([position, { state }]) => imageOfState(position, state));
     const image = { ...this.image, partitions, parity: this.parity?.takeOut() ?? this.image.parity };
-    if (lives === undefined) return image;
-    const partial = lives.filter(({ isWhole }) => !isWhole).map(({ incarnation }) => incarnation);
-    return { ...image, lives: lives.map(({ incarnation }) => incarnation), journal: { partial } };
+    if (incarnations === undefined) return image;
+    const partial = incarnations.filter(({ isWhole }) => !isWhole).map(({ incarnation }) => incarnation);
+    return { ...image, incarnations: incarnations.map(({ incarnation }) => incarnation), journal: { partial } };
   }
 }

@@ -16,12 +16,12 @@ import type { ShardCounts } from '../cluster/placement/shard-counts.js';
 import type { SegmentLayout } from '../store/segments/layout.js';
 import { segmentCharge } from '../store/segments/segment.js';
 
-const UNITS_A_PARTITION = 2.5;
-const UNITS_A_PARITY = 2;
+const UNITS_PER_PARTITION = 2.5;
+const UNITS_PER_PARITY = 2;
 const MOMENTARY_UNITS = 2;
 const SPARE_REGIONS = 3;
 /** A memory limit below this multiple of its own reserve leaves almost nothing for values. */
-const LEAST_RESERVES = 1.5;
+const MIN_RESERVES = 1.5;
 const CAP_STEP_BYTES = 256 * 1024;
 /**
  * The fraction of the memory above the reserve that growing writes leave free. Without dead bytes, cleaning is too
@@ -33,10 +33,10 @@ const SLACK_SHARE = 0.1;
  */
 const GRANT_SHARE = 1 / 32;
 const MAX_GRANT_BYTES = 4 * 1024 * 1024;
-const ENTRY_ROOM_BYTES = 64 * 1024;
+const ENTRY_RESERVE_BYTES = 64 * 1024;
 
 /** The upper bound on a node's reported capacity in shard positions. */
-const MOST_PLACES = 1_000;
+const MAX_PLACES = 1_000;
 
 /** The shape of a node in an RS(k, m) cluster. */
 export interface NodeShape {
@@ -44,13 +44,13 @@ export interface NodeShape {
   readonly m: number;
   readonly layout: SegmentLayout;
   /** The node's shard positions. Defaults to those of a node in a new cluster, which holds every position once. */
-  readonly places?: ShardCounts;
+  readonly shardCounts?: ShardCounts;
 }
 
 type HeldShape = Omit<NodeShape, 'layout'>;
 
-function placesIn({ k, m, places }: HeldShape): ShardCounts {
-  return places ?? { data: k, parity: m };
+function placesIn({ k, m, shardCounts }: HeldShape): ShardCounts {
+  return shardCounts ?? { data: k, parity: m };
 }
 
 /**
@@ -67,14 +67,14 @@ export function partitionsHeld(shape: HeldShape): number {
  * parities. It does not depend on this node's number of shard positions, because a partition is only as large as the
  * other nodes of its group can hold.
  */
-export function unitBytes(capBytes: number, { k, m, layout }: Omit<NodeShape, 'places'>): number {
+export function unitBytes(capBytes: number, { k, m, layout }: Omit<NodeShape, 'shardCounts'>): number {
   return layout.sizeAtBytes(capBytes / (k + m));
 }
 
 export function reserveBytes(capBytes: number, shape: NodeShape): number {
   const { k, m } = shape;
   const { parity } = placesIn(shape);
-  const units = partitionsHeld(shape) * UNITS_A_PARTITION + parity * UNITS_A_PARITY + (k + m + 1) + MOMENTARY_UNITS;
+  const units = partitionsHeld(shape) * UNITS_PER_PARTITION + parity * UNITS_PER_PARITY + (k + m + 1) + MOMENTARY_UNITS;
   return Math.ceil(units * unitBytes(capBytes, shape)) + SPARE_REGIONS * REGION_BYTES;
 }
 
@@ -82,13 +82,13 @@ export function reserveBytes(capBytes: number, shape: NodeShape): number {
 export function slackBytes(capBytes: number, shape: NodeShape): number {
   const share = (capBytes - reserveBytes(capBytes, shape)) * SLACK_SHARE;
   // One partition may be larger than the others, and need a larger segment to move to.
-  return Math.floor(Math.max(share, segmentCharge(shape.layout.largestBytes) + ENTRY_ROOM_BYTES));
+  return Math.floor(Math.max(share, segmentCharge(shape.layout.largestBytes) + ENTRY_RESERVE_BYTES));
 }
 
 /** Returns the memory granted at a time to a remote primary while memory is plentiful (`MemoryGrant`). */
 export function usualGrantBytes(capBytes: number, shape: NodeShape): number {
-  const least = 1.25 * unitBytes(capBytes, shape) + ENTRY_ROOM_BYTES;
-  return Math.min(MAX_GRANT_BYTES, Math.max(least, (capBytes * GRANT_SHARE) / Math.max(1, partitionsHeld(shape))));
+  const min = 1.25 * unitBytes(capBytes, shape) + ENTRY_RESERVE_BYTES;
+  return Math.min(MAX_GRANT_BYTES, Math.max(min, (capBytes * GRANT_SHARE) / Math.max(1, partitionsHeld(shape))));
 }
 
 /**
@@ -99,9 +99,9 @@ export function usualGrantBytes(capBytes: number, shape: NodeShape): number {
 export function minMemoryLimitBytes(shape: NodeShape): number {
   // A higher limit has larger units, up to the largest segment. Beyond that the reserve is constant.
   const settledBytes = partitionsHeld(shape) * shape.layout.largestBytes * 64;
-  let least = Math.max(CAP_STEP_BYTES, Math.ceil(settledBytes / CAP_STEP_BYTES) * CAP_STEP_BYTES);
-  while (least > CAP_STEP_BYTES && isEnough(least - CAP_STEP_BYTES, shape)) least -= CAP_STEP_BYTES;
-  return least;
+  let min = Math.max(CAP_STEP_BYTES, Math.ceil(settledBytes / CAP_STEP_BYTES) * CAP_STEP_BYTES);
+  while (min > CAP_STEP_BYTES && isEnough(min - CAP_STEP_BYTES, shape)) min -= CAP_STEP_BYTES;
+  return min;
 }
 
 /** Returns the memory limit, or the minimum if it is too low for the node's shard positions. */
@@ -115,18 +115,18 @@ export function sufficientLimitBytes(capBytes: number, shape: NodeShape): number
  * parity, which needs more memory. The data in them is not considered.
  */
 export function mostPlaces(capBytes: number, shape: NodeShape): number {
-  if (capBytes === Infinity) return MOST_PLACES;
+  if (capBytes === Infinity) return MAX_PLACES;
   const { k, m } = shape;
   const held = placesIn(shape);
   let [data, parity] = [Math.max(held.data, k), Math.max(held.parity, m)];
-  const fits = (): boolean => isEnough(capBytes, { ...shape, places: { data, parity } });
-  let most = Math.max(held.data + held.parity, k + m);
-  while (most < MOST_PLACES && fits()) {
-    most = data + parity;
+  const fits = (): boolean => isEnough(capBytes, { ...shape, shardCounts: { data, parity } });
+  let max = Math.max(held.data + held.parity, k + m);
+  while (max < MAX_PLACES && fits()) {
+    max = data + parity;
     if (m === 0) data++;
     else parity++;
   }
-  return most;
+  return max;
 }
 
 /**
@@ -139,7 +139,5 @@ export function isEnough(capBytes: number, shape: NodeShape): boolean {
   const promised =
     (partitions - placesIn(shape).data) * usualGrantBytes(capBytes, shape) +
     partitions * segmentCharge(unitBytes(capBytes, shape));
-  return (
-    capBytes >= Math.max(LEAST_RESERVES * reserve, reserve + slackBytes(capBytes, shape) + promised + REGION_BYTES)
-  );
+  return capBytes >= Math.max(MIN_RESERVES * reserve, reserve + slackBytes(capBytes, shape) + promised + REGION_BYTES);
 }

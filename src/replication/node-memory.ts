@@ -62,7 +62,7 @@ export type Pressure = (typeof PRESSURES)[number];
 /** The largest fraction of the memory limit that the log retained for one learner may take. */
 const LEARNER_LOG_SHARE = 1 / 16;
 /** A full node asks the groups with at least this fraction of the largest group's parity memory to free memory. */
-const CALLED_SHARE = 1 / 2;
+const RECLAIM_SHARE = 1 / 2;
 /** A node asks other nodes for help if it keeps unused values for less than this fraction of the time that they do. */
 const WARMER_SHARE = 4 / 5;
 /** The memory that a descending node frees at a time, in units. */
@@ -146,10 +146,10 @@ export class NodeMemory {
   }
 
   /** Sets the shard positions that the node holds. */
-  onPlaces(places: ShardCounts): void {
-    const { data, parity } = this.shape.places ?? {};
-    if (places.data === data && places.parity === parity) return;
-    this.shape = { ...this.shape, places };
+  onPlaces(shardCounts: ShardCounts): void {
+    const { data, parity } = this.shape.shardCounts ?? {};
+    if (shardCounts.data === data && shardCounts.parity === parity) return;
+    this.shape = { ...this.shape, shardCounts };
     this.setLimit(this.limitBytes);
   }
 
@@ -257,9 +257,9 @@ export class NodeMemory {
    * @param filled The number of fully synced positions. A further one needs about as much memory as one of these.
    */
   mostPlaces(filled: number): number {
-    const { mostPlaces: most } = this.share;
-    if (!this.isLimited || this.rules.policy !== 'noeviction' || filled === 0) return most;
-    return Math.min(most, filled + Math.floor((this.freeBytes * filled) / Math.max(1, this.heldBytes)));
+    const { mostPlaces: max } = this.share;
+    if (!this.isLimited || this.rules.policy !== 'noeviction' || filled === 0) return max;
+    return Math.min(max, filled + Math.floor((this.freeBytes * filled) / Math.max(1, this.heldBytes)));
   }
 
   join(user: MemoryUser): void {
@@ -358,8 +358,8 @@ export class NodeMemory {
     const { pressure } = this;
     if (pressure === 'relieving' && this.rules.policy === 'lru' && this.isMuchColder(coldestAt)) return 'full';
     if (pressure !== 'full' || this.rules.policy === 'noeviction' || this.isUnheard) return pressure;
-    const most = Math.max(...this.users.map(({ parityBytes }) => parityBytes));
-    return ofGroup >= most * CALLED_SHARE && isInHighest ? 'full' : 'relieving';
+    const max = Math.max(...this.users.map(({ parityBytes }) => parityBytes));
+    return ofGroup >= max * RECLAIM_SHARE && isInHighest ? 'full' : 'relieving';
   }
 
   private isMuchColder(usedAt: number): boolean {

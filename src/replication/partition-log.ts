@@ -23,7 +23,7 @@ export interface LogJournal {
   /** Whether acknowledgements wait for the flush. */
   readonly isWaitedFor: boolean;
   /** Whether all nodes support the messages that report flush progress. */
-  readonly isTold: boolean;
+  readonly reportsFlushes: boolean;
 }
 
 export class PartitionLog {

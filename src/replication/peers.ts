@@ -8,12 +8,12 @@ import type { PartitionState } from './partition-state.js';
 import type { TransferStream } from './transfer-stream.js';
 
 /** The delay after which a peer is sent a new commit index if there is nothing else to send. */
-const TELL_COMMIT_MS = 10;
+const COMMIT_NOTICE_MS = 10;
 /**
- * The longer delay for commits that wait for disks. TELL_COMMIT_MS has usually passed by the time of such a commit, and
+ * The longer delay for commits that wait for disks. COMMIT_NOTICE_MS has usually passed by the time of such a commit, and
  * the next entry follows soon.
  */
-const TELL_FLUSHED_COMMIT_MS = 50;
+const FLUSHED_COMMIT_NOTICE_MS = 50;
 /** The delay after which an unanswered Append is followed by a probe, which reveals what was lost. */
 const PROBE_MS = 200;
 
@@ -39,11 +39,11 @@ export class AppendSender {
     this.port = port;
   }
 
-  /** @param isHurried Whether memory is freed once the peer has applied the committed entries. */
-  sendTo(peer: PeerProgress, epoch: number, nowMs: number, isHurried = true): void {
+  /** @param isUrgent Whether memory is freed once the peer has applied the committed entries. */
+  sendTo(peer: PeerProgress, epoch: number, nowMs: number, isUrgent = true): void {
     if (nowMs < peer.pausedUntilMs) return;
     if (peer.joinIndex > 0) this.sendToLearner(peer, epoch, nowMs);
-    else this.sendLog(peer, epoch, this.state.appliedIndex, nowMs, isHurried);
+    else this.sendLog(peer, epoch, this.state.appliedIndex, nowMs, isUrgent);
   }
 
   private sendToLearner(peer: PeerProgress, epoch: number, nowMs: number): void {
@@ -69,7 +69,7 @@ export class AppendSender {
     for (const message of frames) this.port.send(peer.member.nodeId, message);
   }
 
-  private sendLog(peer: PeerProgress, epoch: number, commitIndex: number, nowMs: number, isHurried = true): void {
+  private sendLog(peer: PeerProgress, epoch: number, commitIndex: number, nowMs: number, isUrgent = true): void {
     const { log } = this.state;
     while (
       peer.isFollowing &&
@@ -79,9 +79,9 @@ export class AppendSender {
       const entries = log.slice(peer.next, log.lastIndex, LIMITS.maxPartitionAppendBytes);
       this.send(peer, epoch, peer.next - 1, entries, commitIndex, nowMs);
     }
-    const waitMs = !isHurried && log.journal?.isWaitedFor === true ? TELL_FLUSHED_COMMIT_MS : TELL_COMMIT_MS;
-    const isTold = this.knowsAll(peer, commitIndex) || nowMs - peer.lastSentMs < waitMs;
-    if (peer.owesAppend || !isTold || this.isProbeDue(peer, nowMs)) {
+    const waitMs = !isUrgent && log.journal?.isWaitedFor === true ? FLUSHED_COMMIT_NOTICE_MS : COMMIT_NOTICE_MS;
+    const reportsFlushes = this.knowsAll(peer, commitIndex) || nowMs - peer.lastSentMs < waitMs;
+    if (peer.owesAppend || !reportsFlushes || this.isProbeDue(peer, nowMs)) {
       this.send(peer, epoch, peer.next - 1, [], commitIndex, nowMs);
     }
   }

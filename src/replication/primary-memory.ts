@@ -100,12 +100,12 @@ export class PrimaryMemory implements SharedMemory {
   }
 
   /** Whether a member cannot free memory itself, so that this primary must. */
-  get isCalledOn(): boolean {
+  get isAskedToReclaim(): boolean {
     return this.mayHelp(({ pressure }) => pressure === 'full');
   }
 
   /** Whether a member is short of memory, so that its next report may ask for help. */
-  get mayBeCalledOn(): boolean {
+  get mayBeAskedToReclaim(): boolean {
     return this.mayHelp(({ pressure }) => pressure !== 'none');
   }
 

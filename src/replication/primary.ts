@@ -57,7 +57,7 @@ const NO_PEERS: readonly PeerProgress[] = [];
 export interface PartitionConfiguration {
   readonly epoch: number;
   /** All members except the primary itself. */
-  readonly backups: readonly GroupMember[];
+  readonly replicas: readonly GroupMember[];
   readonly learners: readonly JoiningMember[];
   /** The holder of the data position, which is the partition's primary when it is in sync. */
   readonly holder: NodeId;
@@ -92,7 +92,7 @@ export class Primary {
   epoch: number;
   private readonly deps: PrimaryDeps;
   private configuration: PartitionConfiguration;
-  private backups: readonly PeerProgress[] = [];
+  private replicas: readonly PeerProgress[] = [];
   private readonly learners: Learners;
   private readonly sender: AppendSender;
   private readonly releases: ReleaseQueue;
@@ -171,12 +171,12 @@ export class Primary {
   /** Whether `flush` has nothing to do until the next input. */
   get isAtRest(): boolean {
     const isSettled = this.newest !== undefined && !this.isAhead && this.learners.isEmpty;
-    return isSettled && this.backups.every((peer) => this.sender.isSettled(peer));
+    return isSettled && this.replicas.every((peer) => this.sender.isSettled(peer));
   }
 
   /** Whether there is no other member, in which case even acknowledgements of writes need the lease (I6). */
   get isAlone(): boolean {
-    return this.backups.length === 0;
+    return this.replicas.length === 0;
   }
 
   /**
@@ -326,7 +326,7 @@ export class Primary {
     const isNewEpoch = configuration.epoch > this.epoch;
     this.configuration = configuration;
     this.epoch = configuration.epoch;
-    if (isNewEpoch) this.openEpoch(this.backups);
+    if (isNewEpoch) this.openEpoch(this.replicas);
     else this.learners.onJoining(configuration);
     this.maybeCommit();
   }
@@ -337,7 +337,7 @@ export class Primary {
   }
 
   onConnected(peer: GroupMember): void {
-    this.backup(peer)?.rewind();
+    this.replicaOf(peer)?.rewind();
   }
 
   onDisconnected(peer: GroupMember): void {
@@ -361,7 +361,7 @@ export class Primary {
   // ------------------------------------------------------------------ messages
 
   onAppendReply(from: GroupMember, reply: AppendReply, nowMs: number): void {
-    const peer = reply.joinIndex === 0 ? this.backup(from) : this.learners.progressOf(from, reply.joinIndex);
+    const peer = reply.joinIndex === 0 ? this.replicaOf(from) : this.learners.progressOf(from, reply.joinIndex);
     if (peer === undefined || reply.epoch !== this.epoch) return;
     switch (reply.status) {
       case 'matched':
@@ -409,8 +409,8 @@ export class Primary {
     const { newest, learners, sender } = this;
     const { memory, state } = this.deps;
     if (newest !== undefined && newest.recorder.openBytes > 0) this.closeEntry();
-    const isHurried = state.log.journal === undefined || !this.releases.isEmpty;
-    for (const peer of this.backups) sender.sendTo(peer, this.epoch, nowMs, isHurried);
+    const isUrgent = state.log.journal === undefined || !this.releases.isEmpty;
+    for (const peer of this.replicas) sender.sendTo(peer, this.epoch, nowMs, isUrgent);
     if (learners.isEmpty) return state.log.dropThrough(this.commitIndex);
     if (newest !== undefined) {
       const header = (): EntryHeader => withAllNotes(newest.header(), newest.notes);
@@ -441,7 +441,7 @@ export class Primary {
 
   /** Yields, for each peer, the time since which its oldest Append has been unacknowledged. */
   *unacknowledged(): IterableIterator<{ readonly peer: GroupMember; readonly sinceMs: number }> {
-    for (const { member, unacknowledgedSinceMs: sinceMs } of [...this.backups, ...this.learners.open()]) {
+    for (const { member, unacknowledgedSinceMs: sinceMs } of [...this.replicas, ...this.learners.open()]) {
       if (sinceMs !== undefined) yield { peer: member, sinceMs };
     }
   }
@@ -449,7 +449,7 @@ export class Primary {
   // ------------------------------------------------------------------ inside
 
   private openEpoch(before: readonly PeerProgress[]): void {
-    this.backups = this.configuration.backups.map((member) => {
+    this.replicas = this.configuration.replicas.map((member) => {
       // Every member has all that is committed.
       const peer = new PeerProgress(member, 0, this.commitIndex);
       const known = before.find((other) => sameMember(other.member, member));
@@ -460,12 +460,12 @@ export class Primary {
     this.maybeCommit();
   }
 
-  private backup(peer: GroupMember): PeerProgress | undefined {
-    return this.backups.find(({ member }) => sameMember(member, peer));
+  private replicaOf(peer: GroupMember): PeerProgress | undefined {
+    return this.replicas.find(({ member }) => sameMember(member, peer));
   }
 
   private get allPromised(): boolean {
-    for (const peer of this.backups) if (!peer.hasPromised) return false;
+    for (const peer of this.replicas) if (!peer.hasPromised) return false;
     return true;
   }
 
@@ -476,7 +476,7 @@ export class Primary {
     const hasLearners = !learners.isEmpty;
     let index = Math.min(log.vouchedIndex, hasLearners ? learners.countedIndex() : Infinity);
     let flushed = Math.min(log.journal?.flushedIndex ?? Infinity, hasLearners ? learners.flushedIndex() : Infinity);
-    for (const peer of this.backups) {
+    for (const peer of this.replicas) {
       index = Math.min(index, peer.matched);
       flushed = Math.min(flushed, peer.flushed);
     }
@@ -490,7 +490,7 @@ export class Primary {
 
   /** A replica may know of more committed entries than a primary does just after a failover. */
   private knownCommitted(): number {
-    return Math.max(this.commitIndex, ...this.backups.map(({ applied }) => applied));
+    return Math.max(this.commitIndex, ...this.replicas.map(({ applied }) => applied));
   }
 
   private commitThrough(index: number): void {
@@ -517,13 +517,13 @@ export class Primary {
   }
 
   private peers(): readonly PeerProgress[] {
-    return this.learners.isEmpty ? this.backups : [...this.backups, ...this.learners.counted()];
+    return this.learners.isEmpty ? this.replicas : [...this.replicas, ...this.learners.counted()];
   }
 
   /** Returns the index up to which every member, including this one, has applied. */
   private appliedEverywhere(): number {
     let index = this.commitIndex;
-    for (const peer of this.backups) index = Math.min(index, peer.applied);
+    for (const peer of this.replicas) index = Math.min(index, peer.applied);
     return index;
   }
 }

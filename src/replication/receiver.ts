@@ -213,7 +213,7 @@ export class Receiver {
     else this.applyThrough(current, Math.min(append.commitIndex, matched));
     const { log } = current;
     // In cluster versions without durable indexes, members with a journal flush before they acknowledge.
-    const durableIndex = append.durableIndex ?? (log.journal?.isTold === false ? append.commitIndex : 0);
+    const durableIndex = append.durableIndex ?? (log.journal?.reportsFlushes === false ? append.commitIndex : 0);
     log.durableIndex = Math.max(log.durableIndex, Math.min(durableIndex, matched));
     this.matched = matched;
     this.reportedFlushed = -1;
@@ -226,8 +226,8 @@ export class Receiver {
     const { current, withheld, matched } = this;
     const { primary } = this.configuration;
     if (current === undefined || primary === undefined || this.isBroken) return;
-    const isNews = matched >= 0 && this.reportedFlushed !== current.log.journal?.flushedIndex;
-    if (isNews) this.acknowledge(primary, Math.min(matched, current.log.vouchedIndex));
+    const isSignificant = matched >= 0 && this.reportedFlushed !== current.log.journal?.flushedIndex;
+    if (isSignificant) this.acknowledge(primary, Math.min(matched, current.log.vouchedIndex));
     if (withheld === undefined || this.deps.journal?.mayComplete === false) return;
     this.withheld = undefined;
     this.deps.port.send(withheld.to, withheld.answer);
@@ -397,7 +397,7 @@ export class Receiver {
       appliedIndex,
       freeBytes,
       pressure,
-      flushedIndex: isGranted && journal?.isTold === true ? Math.min(index, journal.flushedIndex) : undefined,
+      flushedIndex: isGranted && journal?.reportsFlushes === true ? Math.min(index, journal.flushedIndex) : undefined,
     });
   }
 

@@ -97,7 +97,7 @@ assert(LIMITS.maxEntryBytes >= 2 * STANDARD_LAYOUT.largestBytes, 'a whole segmen
 const NO_PIECES: readonly Uint8Array[] = [];
 const NO_NUMBERS: readonly number[] = [];
 /** The maximum size of the four mandatory varints of a header. */
-const MOST_HEADER_BYTES = 32;
+const MAX_HEADER_BYTES = 32;
 /** The size of a record in a `lose`: its tag, its location, and a size of 0. */
 const LOST_RECORD_BYTES = 9;
 
@@ -160,7 +160,7 @@ export class EntryRecorder implements LocationCommands {
   /** The memory that the open commands may cost a member, as `costOfEntry` will compute for their entry. */
   get costBytes(): number {
     const bytes = this.openBytes;
-    return bytes === 0 ? 0 : bytes + MOST_HEADER_BYTES + LOG_ENTRY_BYTES + this.openCost;
+    return bytes === 0 ? 0 : bytes + MAX_HEADER_BYTES + LOG_ENTRY_BYTES + this.openCost;
   }
 
   /** The number of entries closed, by filling up or by `cut`, since the last `takePieces`. */

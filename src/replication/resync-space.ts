@@ -32,7 +32,7 @@ export interface ResyncSpaceDeps {
 /** Positions with at least this fraction of the largest one's memory evict. */
 const EVICTING_SHARE = 1 / 2;
 /** How long the streams stay paused after the deficit last fell. */
-const PATIENCE_MS = 3_000;
+const MAX_WAIT_MS = 3_000;
 /** How long a deficit must last before anything is evicted. The node drops its retained copies meanwhile. */
 const CONFIRM_MS = 100;
 /** The largest deficit as a multiple of the limit. Each survivor can fill up with the absent node's partitions. */
@@ -91,7 +91,7 @@ export class ResyncSpace {
     else if (deficitBytes < (this.lowest?.deficitBytes ?? Infinity)) this.lowest = { deficitBytes, sinceMs: nowMs };
     this.lacksSinceMs = deficitBytes === 0 ? undefined : (this.lacksSinceMs ?? nowMs);
     this.isConfirmed = nowMs - (this.lacksSinceMs ?? nowMs) >= CONFIRM_MS;
-    this.isStalled = this.lowest !== undefined && nowMs - this.lowest.sinceMs >= PATIENCE_MS;
+    this.isStalled = this.lowest !== undefined && nowMs - this.lowest.sinceMs >= MAX_WAIT_MS;
   }
 
   private get current(): Plan {

@@ -64,10 +64,10 @@ export function readIndexAfter(prevIndex: number, at: number): number {
 }
 
 /** Reads a count followed by that many items, each of which takes at least one byte. */
-export function readList<T>(reader: ByteReader, readItem: (at: number) => T, most = Infinity): T[] {
+export function readList<T>(reader: ByteReader, readItem: (at: number) => T, max = Infinity): T[] {
   const count = reader.varint();
   if (count > reader.remaining) throw new MalformedBytes(`list of ${count} in ${reader.remaining} bytes`);
-  if (count > most) throw new MalformedBytes(`list of ${count} where ${most} are possible`);
+  if (count > max) throw new MalformedBytes(`list of ${count} where ${max} are possible`);
   const items: T[] = [];
   for (let at = 0; at < count; at++) items.push(readItem(at));
   return items;

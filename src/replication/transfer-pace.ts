@@ -23,7 +23,7 @@ const MAX_BACKLOG_BYTES = 1024 * 1024;
  * The bytes cut per event-loop iteration for all learners together. Reading, framing and queueing a MiB takes a
  * millisecond or two.
  */
-const TURN_BYTES = 1024 * 1024;
+const ITERATION_BYTES = 1024 * 1024;
 
 export interface TransferPaceOptions {
   /** The maximum rate. Infinity means as fast as the links allow. */
@@ -79,7 +79,7 @@ export class TransferPace {
     let inProgress = 0;
     return {
       mayCut: (nowMs) =>
-        this.mayCutInTurn(nowMs) &&
+        this.mayCutInIteration(nowMs) &&
         (inProgress === 0 || window.hasSpace) &&
         buckets.every((bucket) => bucket.hasAny(nowMs)) &&
         this.options.backlogBytes(to) < MAX_BACKLOG_BYTES,
@@ -100,9 +100,9 @@ export class TransferPace {
     };
   }
 
-  private mayCutInTurn(nowMs: number): boolean {
+  private mayCutInIteration(nowMs: number): boolean {
     if (nowMs !== this.turn.atMs) this.turn = { atMs: nowMs, bytes: 0 };
-    return this.turn.bytes < TURN_BYTES;
+    return this.turn.bytes < ITERATION_BYTES;
   }
 }
 
@@ -155,8 +155,8 @@ class TokenBucket {
  * The minimum rate per node. n - 1 nodes send to a learner concurrently, so a group of five nodes sends at least 20
  * MiB/s.
  */
-const LEAST_BYTES_PER_SECOND = 5 * 1024 * 1024;
-const MOST_BYTES_PER_SECOND = 1024 * 1024 * 1024;
+const MIN_BYTES_PER_SECOND = 5 * 1024 * 1024;
+const MAX_BYTES_PER_SECOND = 1024 * 1024 * 1024;
 /** The interval at which the rate is re-evaluated. */
 const PERIOD_MS = 100;
 /** An average event-loop lag of this much indicates contention. */
@@ -174,7 +174,7 @@ export interface Load {
  * Adapts the rate that a serving node can spare for transfers. Client requests, and the Appends that others wait for,
  * share the node's thread, CPU and links with segments sent to learners, and take priority. While there are any,
  * transfers are limited to a rate that is halved when the event loop lags and grows while it does not. The rate thus
- * converges on the idle capacity, whichever resource is scarce. It never falls below LEAST_BYTES_PER_SECOND, or a busy
+ * converges on the idle capacity, whichever resource is scarce. It never falls below MIN_BYTES_PER_SECOND, or a busy
  * cluster would stay without redundancy. With no requests to serve there is no limit.
  *
  * It is pure: the shell measures, and reports on every tick what it has seen since the last.
@@ -194,15 +194,15 @@ export class ForegroundRate {
     period.lateMs += lateMs;
     period.isServing ||= isServing;
     // The first client requests start the pacing at its minimum.
-    if (isServing && this.rate === Infinity) this.rate = LEAST_BYTES_PER_SECOND;
+    if (isServing && this.rate === Infinity) this.rate = MIN_BYTES_PER_SECOND;
     if (nowMs - period.sinceMs < PERIOD_MS) return;
     this.rate = period.isServing ? this.judged(period.lateMs / period.ticks) : Infinity;
     this.period = { sinceMs: nowMs, ticks: 0, lateMs: 0, isServing: false };
   }
 
   private judged(lateMs: number): number {
-    if (lateMs >= LATE_MS) return Math.max(LEAST_BYTES_PER_SECOND, this.rate / 2);
-    return Math.min(MOST_BYTES_PER_SECOND, this.rate * GROWTH);
+    if (lateMs >= LATE_MS) return Math.max(MIN_BYTES_PER_SECOND, this.rate / 2);
+    return Math.min(MAX_BYTES_PER_SECOND, this.rate * GROWTH);
   }
 }
 
@@ -215,12 +215,12 @@ const SOON_MS = 150;
  * The latency above which the window shrinks. It is a fifth of the time after which a link with an unacknowledged
  * Append counts as broken.
  */
-const SLOW_WAY_MS = 300;
+const SLOW_LINK_MS = 300;
 /**
  * The largest factor by which the window shrinks in one step. A longer delay says more about a single pause than about
  * the path.
  */
-const MOST_AT_ONCE = 2;
+const MAX_CONCURRENT = 2;
 
 /**
  * Limits the segment bytes that one node has in flight to one learner, across all partitions. Appends queue behind
@@ -252,9 +252,9 @@ export class TransferWindow {
     this.inProgress -= bytes;
     const tookMs = nowMs - sentAtMs;
     if (tookMs <= SOON_MS) this.resize(this.windowBytes + bytes);
-    else if (tookMs > SLOW_WAY_MS && sentAtMs >= this.shrunkAtMs) {
+    else if (tookMs > SLOW_LINK_MS && sentAtMs >= this.shrunkAtMs) {
       this.shrunkAtMs = nowMs;
-      this.resize(this.windowBytes / Math.min(MOST_AT_ONCE, tookMs / SLOW_WAY_MS));
+      this.resize(this.windowBytes / Math.min(MAX_CONCURRENT, tookMs / SLOW_LINK_MS));
     }
   }
 

@@ -40,7 +40,7 @@ const SHOWN_BYTES = 16 * 1024;
 const SHOWN_FIELDS = 100;
 const PAGE = 100;
 /** How long to keep scanning for a non-empty page, since a page may be empty although more keys follow. */
-const PATIENCE_MS = 1_000;
+const MAX_WAIT_MS = 1_000;
 
 export class KeyLookup {
   private readonly service: KeyService;
@@ -87,7 +87,7 @@ export class KeyLookup {
         ttlMs,
       }));
       if (keys.length > 0) return { keys, next };
-    } while (next !== 0 && performance.now() - startedAtMs < PATIENCE_MS);
+    } while (next !== 0 && performance.now() - startedAtMs < MAX_WAIT_MS);
     return { keys: [], next };
   }
 

@@ -23,14 +23,14 @@ export interface CertificateBytes {
 /**
  * The polling interval. A directory that is mounted into a container is replaced as a whole, without any notification.
  */
-const LOOK_MS = 5_000;
+const CHECK_INTERVAL_MS = 5_000;
 const DAY_MS = 86_400_000;
 
 export class Certificates {
   private readonly files: CertificateFiles;
   private readonly logger: Logger;
   private readonly listeners = new Set<() => void>();
-  private readonly look = (): void => this.readAgain();
+  private readonly check = (): void => this.readAgain();
   private bytes: CertificateBytes;
   private endsAtMs: number;
 
@@ -40,7 +40,7 @@ export class Certificates {
     this.logger = logger;
     this.bytes = readCertificates(files);
     this.endsAtMs = endOf(this.bytes);
-    for (const path of this.paths) watchFile(path, { interval: LOOK_MS, persistent: false }, this.look);
+    for (const path of this.paths) watchFile(path, { interval: CHECK_INTERVAL_MS, persistent: false }, this.check);
   }
 
   get current(): CertificateBytes {
@@ -58,7 +58,7 @@ export class Certificates {
   }
 
   close(): void {
-    for (const path of this.paths) unwatchFile(path, this.look);
+    for (const path of this.paths) unwatchFile(path, this.check);
   }
 
   private get paths(): readonly string[] {

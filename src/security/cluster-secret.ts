@@ -36,8 +36,8 @@ export function readClusterSecret(path: string): Buffer {
  */
 export function keyOfSecret(text: string, source: string): Buffer {
   if (text.length < MIN_CHARACTERS) {
-    const way = 'openssl rand -hex 32 generates one';
-    throw new DcacheError('CONFIG_INVALID', `${source} must have at least ${MIN_CHARACTERS} characters: ${way}`);
+    const remedy = 'openssl rand -hex 32 generates one';
+    throw new DcacheError('CONFIG_INVALID', `${source} must have at least ${MIN_CHARACTERS} characters: ${remedy}`);
   }
   return Buffer.from(hkdfSync('sha256', text, '', 'dcache between nodes', KEY_BYTES));
 }

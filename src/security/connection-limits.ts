@@ -14,7 +14,7 @@ import type { PortGuard } from './port-guard.js';
  * The descriptors reserved for the runtime's threads, the listeners, the Raft log, the journal, images and snapshots.
  */
 const OWN_FILES = 96;
-const LEAST_CONNECTIONS = 16;
+const MIN_CONNECTIONS = 16;
 const PEER_SHARE = 1 / 16;
 /**
  * The number of pools sized like `peers`: the control port, the data port, outgoing connections, the reserve of the
@@ -32,13 +32,13 @@ export interface ConnectionBudget {
 }
 
 export function planConnections(openFiles: number): ConnectionBudget {
-  const peers = Math.max(LEAST_CONNECTIONS, Math.min(4 * LIMITS.maxIncomingLinks, Math.floor(openFiles * PEER_SHARE)));
+  const peers = Math.max(MIN_CONNECTIONS, Math.min(4 * LIMITS.maxIncomingLinks, Math.floor(openFiles * PEER_SHARE)));
   const rest = openFiles - OWN_FILES - LIMITS.maxHttpConnections - PEER_SIZED_POOLS * peers;
-  return { clients: Math.max(LEAST_CONNECTIONS, rest), peers, http: LIMITS.maxHttpConnections + peers };
+  return { clients: Math.max(MIN_CONNECTIONS, rest), peers, http: LIMITS.maxHttpConnections + peers };
 }
 
 export class ConnectionLimit {
-  private readonly most: number;
+  private readonly max: number;
   private readonly reserve: number;
   private readonly onRefused: () => void;
   private open = 0;
@@ -47,11 +47,11 @@ export class ConnectionLimit {
   private ofNodes = 0;
 
   /**
-   * @param reserve How many connections beyond `most` reach the port, marked as excess. Without a reserve they are
+   * @param reserve How many connections beyond `max` reach the port, marked as excess. Without a reserve they are
    *   closed immediately.
    */
-  constructor(most: number, reserve = 0, onRefused: () => void = () => undefined) {
-    this.most = most;
+  constructor(max: number, reserve = 0, onRefused: () => void = () => undefined) {
+    this.max = max;
     this.reserve = reserve;
     this.onRefused = onRefused;
   }
@@ -71,7 +71,7 @@ export class ConnectionLimit {
   }
 
   private admit(socket: Socket): boolean {
-    if (this.open < this.most) {
+    if (this.open < this.max) {
       this.open++;
       socket.once('close', () => this.open--);
       return true;

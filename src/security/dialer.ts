@@ -58,27 +58,27 @@ export class TlsDialer implements Dialer {
 
   connect(options: TcpNetConnectOpts): Socket {
     const { host = 'localhost', port } = options;
-    const place = `${host}:${port}`;
-    if (!this.usesTls(place)) return this.watched(connectPlain(options), place);
+    const address = `${host}:${port}`;
+    if (!this.usesTls(address)) return this.watched(connectPlain(options), address);
     const socket = connectTls({ ...options, ...this.optionsFor(host) });
     let stands = false;
     socket.once('connect', () => (stands = true));
-    this.watchHandshake(socket, place, () => stands);
+    this.watchHandshake(socket, address, () => stands);
     return socket;
   }
 
   secure(socket: Socket, host: string, port: number, protocols: readonly string[]): Promise<Socket> {
-    const place = `${host}:${port}`;
-    if (!this.usesTls(place)) return Promise.resolve(this.watched(socket, place));
+    const address = `${host}:${port}`;
+    if (!this.usesTls(address)) return Promise.resolve(this.watched(socket, address));
     const secured = connectTls({ socket, ...this.optionsFor(host), ALPNProtocols: [...protocols] });
-    this.watchHandshake(secured, place, () => true);
+    this.watchHandshake(secured, address, () => true);
     return new Promise((resolve, reject) => {
       secured.once('secureConnect', () => resolve(secured));
       secured.once('error', (error: Error) => {
         const why = whyNotTrusted(error);
         reject(why === undefined ? error : new Error(`its certificate ${why}`, { cause: error }));
       });
-      secured.once('close', () => reject(new Error(`${place} closed the connection during the TLS handshake`)));
+      secured.once('close', () => reject(new Error(`${address} closed the connection during the TLS handshake`)));
     });
   }
 
@@ -87,29 +87,29 @@ export class TlsDialer implements Dialer {
     return { host, ecdhCurve: FAST_CURVES, ...(isIP(host) > 0 ? {} : { servername: host }), ...this.options() };
   }
 
-  private usesTls(place: string): boolean {
-    return !this.mayTryPlain || (this.found.get(place) ?? (this.triesTlsFirst() ? 'tls' : 'plain')) === 'tls';
+  private usesTls(address: string): boolean {
+    return !this.mayTryPlain || (this.found.get(address) ?? (this.triesTlsFirst() ? 'tls' : 'plain')) === 'tls';
   }
 
-  private watchHandshake(socket: Socket, place: string, stands: () => boolean): void {
+  private watchHandshake(socket: Socket, address: string, stands: () => boolean): void {
     if (!this.mayTryPlain) return;
     let isSafe = false;
     socket.once('secureConnect', () => {
       isSafe = true;
-      this.found.set(place, 'tls');
+      this.found.set(address, 'tls');
     });
     socket.once('close', () => {
-      if (!isSafe && stands()) this.found.set(place, 'plain');
+      if (!isSafe && stands()) this.found.set(address, 'plain');
     });
   }
 
   /** A server that requires TLS closes a plain connection without sending anything. */
-  private watched(socket: Socket, place: string): Socket {
+  private watched(socket: Socket, address: string): Socket {
     const wasConnecting = socket.connecting;
     let stands = !wasConnecting;
     if (wasConnecting) socket.once('connect', () => (stands = true));
     socket.once('close', () => {
-      if (stands && socket.bytesRead === 0) this.found.set(place, 'tls');
+      if (stands && socket.bytesRead === 0) this.found.set(address, 'tls');
     });
     return socket;
   }

@@ -183,10 +183,10 @@ function hasNodeUnit({ subject }: PeerCertificate): boolean {
 function checkUnit(files: CertificateFiles): void {
   const [own] = certificatesIn(readCertificates(files).cert, files.cert);
   if (own !== undefined && hasNodeUnit(own.toLegacyObject())) return;
-  const way =
+  const remedy =
     `give it the organizational unit ${NODE_UNIT}, as \`dcache tls init\` does, or start the nodes with ` +
     '--node-tls-ca or --cluster-secret-file';
-  throw new DcacheError('CONFIG_INVALID', `${files.cert} is not a node certificate: ${way}`);
+  throw new DcacheError('CONFIG_INVALID', `${files.cert} is not a node certificate: ${remedy}`);
 }
 
 /** Builds a TLS context that presents the first entry's certificate and trusts the CAs of all entries. */

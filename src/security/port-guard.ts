@@ -57,7 +57,7 @@ export type RefusedFor = 'plain' | 'handshake' | 'certificate' | 'not-a-node';
 
 const TLS_HANDSHAKE = 0x16;
 const HANDSHAKE_MS = 10_000;
-const MAX_TOLD = 1_000;
+const MAX_LOGGED_PEERS = 1_000;
 /**
  * The allowed ciphers. In TLS 1.3 they are those that fit a 32-byte key; with others, a connection could name the key
  * and then proceed without it.
@@ -168,7 +168,7 @@ export class TlsPortGuard implements PortGuard {
     if (this.reported.has(key)) return;
     this.reported.add(key);
     const [oldest] = this.reported;
-    if (this.reported.size > MAX_TOLD && oldest !== undefined) this.reported.delete(oldest);
+    if (this.reported.size > MAX_LOGGED_PEERS && oldest !== undefined) this.reported.delete(oldest);
     this.options.logger.warn({ from, reason }, `a connection was refused: ${why}`);
   }
 }

@@ -50,7 +50,7 @@ export interface Logins {
 }
 
 /** The timeout for learning the users, which is longer than an election. */
-const PATIENCE_MS = 3_000;
+const MAX_WAIT_MS = 3_000;
 
 const NO_LOGINS: Logins = { check: () => Promise.resolve(undefined), stillHolds: () => false };
 
@@ -95,7 +95,7 @@ export class Access {
       const timer = setTimeout(() => {
         forget();
         reject(notCaughtUp());
-      }, PATIENCE_MS);
+      }, MAX_WAIT_MS);
     });
   }
 

@@ -67,10 +67,10 @@ export interface Collected {
 
 /** The allowed pause doubles with each attempt. With the longest one, a moment for each partition is accepted. */
 const FIRST_PAUSE_MS = LIMITS.maxCapturePauseMs / 4;
-const MOST_ATTEMPTS = 6;
+const MAX_ATTEMPTS = 6;
 const BACKOFF_MS = 250;
 /** A collector waits about ten minutes for others. */
-const MOST_WAITS = 1_200;
+const MAX_WAITS = 1_200;
 const FINAL: readonly ErrorCode[] = [
   'NOT_AUTHENTICATED',
   'NOT_ALLOWED',
@@ -91,9 +91,9 @@ export async function collectCapture(deps: CollectorDeps): Promise<Collected> {
       const { code, message, outcome } = asDcacheError(error);
       if (FINAL.includes(code)) throw error;
       const isBusy = code === 'OVERLOADED' && !attempt.isOpen;
-      if (isBusy ? ++waits === MOST_WAITS : ++failures === MOST_ATTEMPTS) {
-        const told = `the backup failed after ${failures + waits} attempts: ${message}`;
-        throw new DcacheError(outcome === 'unknown' ? 'UNREACHABLE' : code, told, { cause: error });
+      if (isBusy ? ++waits === MAX_WAITS : ++failures === MAX_ATTEMPTS) {
+        const detail = `the backup failed after ${failures + waits} attempts: ${message}`;
+        throw new DcacheError(outcome === 'unknown' ? 'UNREACHABLE' : code, detail, { cause: error });
       }
     } finally {
       await attempt.release();

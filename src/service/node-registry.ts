@@ -12,7 +12,7 @@ import {
   type RegistryEntry,
 } from '../cluster/membership/registry.js';
 
-const MOST_TRIES = 20;
+const MAX_TRIES = 20;
 
 export interface NodeRegistryDeps {
   /** Resolves with false if another change came first. */
@@ -75,7 +75,7 @@ export class NodeRegistry {
 
   /** Resolves with the new revision. */
   private async updateNow(plan: () => readonly RegistryEntry[]): Promise<number> {
-    for (let tries = 0; tries < MOST_TRIES; tries++) {
+    for (let tries = 0; tries < MAX_TRIES; tries++) {
       const { revision } = this.registry;
       const entries = plan().filter(([name, value]) => value !== (this.values.get(name) ?? ''));
       const isApplied = await this.deps.propose({ revision, changeId: randomUUID(), entries });

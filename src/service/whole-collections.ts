@@ -13,7 +13,7 @@ import type { GetRequest, KvReply } from '../store/requests.js';
 const CHUNK_BYTES = LIMITS.maxTransactionBytes / 4;
 /** The maximum number of fields per chunk. Each may be in a different bucket. */
 const CHUNK_FIELDS = 600;
-const MOST_TRIES = 3;
+const MAX_TRIES = 3;
 
 /** The name of a collection that is being assembled ends in this mark and 18 more bytes. */
 export const TEMPORARY_MARK = ':being-written:';
@@ -65,7 +65,7 @@ export async function readInPages(
   key: Uint8Array,
   of: Collection,
 ): Promise<{ readonly fields: readonly Field[]; readonly version: number }> {
-  for (let tries = 0; tries < MOST_TRIES; tries++) {
+  for (let tries = 0; tries < MAX_TRIES; tries++) {
     const fields: Field[] = [];
     for (let from = 0, version = 0; ;) {
       const answer = await ask({ type: 'get', key, hash: { type: 'page', from, limit: LIMITS.maxScanPage, of } });

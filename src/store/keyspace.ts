@@ -74,7 +74,7 @@ const ANSWERS_FOR_MISSING_KEY: { readonly [Type in KeyRequest['type']]: AnswerTo
   'change-hash': { type: 'change-hash', count: 0, value: EMPTY_BYTES, version: 0 },
 };
 
-/** Returns a stand-in for an answer that is not known yet. The reply that a command builds from it is discarded. */
+/** Returns a placeholder for an answer that is not known yet. The reply that a command builds from it is discarded. */
 export function placeholderFor<Type extends KeyRequest['type']>(request: RequestOfType<Type>): AnswerTo<Type> {
   return ANSWERS_FOR_MISSING_KEY[request.type];
 }

@@ -3,7 +3,7 @@ import { fnv1a } from '../base/fnv.js';
 import type { KeyRequest, ReadReply, ReadRequest, WriteRequest } from './requests.js';
 
 /** The maximum number of recorded misses, about 4 MB. The oldest are forgotten first. */
-const MOST = 65_536;
+const MAX_MISSES = 65_536;
 
 /** A condition on a version that no value ever has. */
 const NO_VERSION = { type: 'version', version: Number.MAX_SAFE_INTEGER } as const;
@@ -41,7 +41,7 @@ export class NotedMisses {
     if (number === undefined) {
       number = ++this.lastNumber;
       this.numbers.set(hash, number);
-      if (this.numbers.size > MOST) this.forgetOldest();
+      if (this.numbers.size > MAX_MISSES) this.forgetOldest();
     }
     return this.nameOf(number);
   }

@@ -20,7 +20,7 @@ export interface RemovedKeys {
 }
 
 /** The index entries examined per key that may be removed, since other databases' keys may lie in between. */
-const LOOKS_A_KEY = 16;
+const VISITS_PER_KEY = 16;
 const READ_AHEAD_BYTES = 256 * 1024;
 
 /** Removes up to `limit` keys with tags from `fromTag` on, from one database or from all. */
@@ -59,12 +59,12 @@ function keysFrom(
   const { partition } = store;
   const cursor = new IndexCursor();
   const keys: { tag: number; location: number }[] = [];
-  let looks = 0;
+  let visits = 0;
   let last = fromTag;
   for (let more = partition.index.seek(cursor, fromTag); more; more = partition.index.advance(cursor)) {
     const { tag, location } = cursor;
     // A step must not end between two keys with one tag, or the next step would repeat the first and never advance.
-    if (looks++ >= limit * LOOKS_A_KEY && tag !== last) return { keys, end: tag, missing: [] };
+    if (visits++ >= limit * VISITS_PER_KEY && tag !== last) return { keys, end: tag, missing: [] };
     last = tag;
     if (!partition.isReadable(location)) return { keys, end: tag, missing: unreadableFrom(store, cursor, limit) };
     partition.readAt(location, record);
@@ -79,12 +79,12 @@ function keysFrom(
 /** Returns the unreadable records among the next `limit` index entries, up to READ_AHEAD_BYTES. */
 function unreadableFrom({ partition }: SegmentStore, cursor: IndexCursor, limit: number): Location[] {
   const missing: Location[] = [];
-  let [looks, bytes] = [0, 0];
+  let [visits, bytes] = [0, 0];
   do {
     const { location } = cursor;
     if (partition.isSound(location)) continue;
     missing.push(location);
     bytes += partition.table.get(segmentOf(location)).boundOfRecord(offsetOf(location), READ_AHEAD_BYTES);
-  } while (++looks < limit && bytes < READ_AHEAD_BYTES && partition.index.advance(cursor));
+  } while (++visits < limit && bytes < READ_AHEAD_BYTES && partition.index.advance(cursor));
   return missing;
 }

@@ -46,7 +46,7 @@ export interface SegmentKvStoreOptions {
   readonly maxKeyBytes?: number;
   /** The compressor, which knows the dictionaries. */
   readonly packer?: ValuePacker;
-  readonly news?: KeyEventBuffer;
+  readonly keyEvents?: KeyEventBuffer;
   readonly pool?: SlabPool;
 }
 
@@ -284,12 +284,12 @@ export class SegmentKvStore implements KvStore {
     this.uploads.restore(state.uploads);
     this.batches.replace(state.batches);
     store.cap.reservedBytes = this.batches.reservedBytes;
-    this.options.news?.watch.onAllChanged();
+    this.options.keyEvents?.watch.onAllChanged();
   }
 
   private newStore(seed: HashSeed): SegmentStore {
     const store = new SegmentStore({ ...this.options, hash: new SipKeyHash(seed), pool: this.pool });
-    store.values.news = this.options.news;
+    store.values.keyEvents = this.options.keyEvents;
     return store;
   }
 
@@ -306,7 +306,7 @@ export class SegmentKvStore implements KvStore {
     this.clockOffsetMs = before.clockOffsetMs;
     this.expiryPause = before.expiryPause;
     before.dispose();
-    this.options.news?.watch.onAllChanged();
+    this.options.keyEvents?.watch.onAllChanged();
   }
 
   /**

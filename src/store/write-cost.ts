@@ -86,8 +86,8 @@ export function placedBuckets(store: SegmentStore, keyBytes: number, { bytes, re
   if (records === 0) return FREE;
   const { largestBytes, fragmentAboveBytes } = store.partition.table.layout;
   const isOneSegment = bytes <= largestBytes;
-  const mostUnused = 2 * Math.max(fragmentAboveBytes, keyBytes);
-  const segments = isOneSegment ? 1 : Math.ceil(bytes / (largestBytes - mostUnused)) + 1;
+  const maxUnused = 2 * Math.max(fragmentAboveBytes, keyBytes);
+  const segments = isOneSegment ? 1 : Math.ceil(bytes / (largestBytes - maxUnused)) + 1;
   const openings = segments * opening(store, isOneSegment ? bytes : largestBytes);
   return { bytes: FIXED_BYTES + bytes + records * FRAGMENT_BYTES + openings, grows };
 }
@@ -105,7 +105,7 @@ function costOfTransaction(store: SegmentStore, requests: readonly KeyRequest[],
     recordsBytes += recordBytes(RECORD_VALUE, request.key.length, written, true);
     grows ||= written > (before ?? -1);
   }
-  const keyBytes = requests.reduce((most, { key }) => Math.max(most, key.length), 0);
+  const keyBytes = requests.reduce((max, { key }) => Math.max(max, key.length), 0);
   const runs = costOfRuns(store, requests);
   const hashes = placedBuckets(store, keyBytes, runs);
   bytes += hashes.bytes;
@@ -125,10 +125,10 @@ function costOfTransaction(store: SegmentStore, requests: readonly KeyRequest[],
 }
 
 /**
- * Returns the cost of placing a value: its bytes in the log, at most `mostLogged` at a time, and the segments that must
+ * Returns the cost of placing a value: its bytes in the log, at most `maxLogged` at a time, and the segments that must
  * be opened.
  */
-function placed(store: SegmentStore, keyBytes: number, valueBytes: number, mostLogged = Infinity): number {
+function placed(store: SegmentStore, keyBytes: number, valueBytes: number, maxLogged = Infinity): number {
   const { table } = store.partition;
   const { largestBytes, fragmentAboveBytes } = table.layout;
   if (valueBytes <= fragmentAboveBytes) {
@@ -140,7 +140,7 @@ function placed(store: SegmentStore, keyBytes: number, valueBytes: number, mostL
   // A fragment that would be shorter than this leaves the end of a segment empty.
   const segments = Math.ceil(total / (largestBytes - Math.max(MIN_FRAGMENT_BYTES, keyBytes)));
   const openings = segments * opening(store, Math.min(total, largestBytes)) + opening(store, head);
-  return FIXED_BYTES + Math.min(total, mostLogged) + head + (segments + 1) * FRAGMENT_BYTES + openings;
+  return FIXED_BYTES + Math.min(total, maxLogged) + head + (segments + 1) * FRAGMENT_BYTES + openings;
 }
 
 /** Returns the cost of the segment that a record of `sizeBytes` requires, or 0 if the record fits in the open one. */

@@ -1,7 +1,7 @@
 /** Shares one listener per abort signal among all its requests, because Node 20 warns of a leak above ten listeners. */
 interface Shared {
   readonly listeners: Set<() => void>;
-  readonly tellAll: () => void;
+  readonly notifyAll: () => void;
 }
 
 const sharedOf = new WeakMap<AbortSignal, Shared>();
@@ -12,20 +12,20 @@ const sharedOf = new WeakMap<AbortSignal, Shared>();
  * @returns A function that removes the listener.
  */
 export function onAbort(signal: AbortSignal, listener: () => void): () => void {
-  const { listeners, tellAll } = sharedOf.get(signal) ?? share(signal);
-  if (listeners.size === 0) signal.addEventListener('abort', tellAll);
+  const { listeners, notifyAll } = sharedOf.get(signal) ?? share(signal);
+  if (listeners.size === 0) signal.addEventListener('abort', notifyAll);
   listeners.add(listener);
   return () => {
-    if (listeners.delete(listener) && listeners.size === 0) signal.removeEventListener('abort', tellAll);
+    if (listeners.delete(listener) && listeners.size === 0) signal.removeEventListener('abort', notifyAll);
   };
 }
 
 function share(signal: AbortSignal): Shared {
   const listeners = new Set<() => void>();
-  const tellAll = (): void => {
+  const notifyAll = (): void => {
     for (const listener of [...listeners]) listener();
   };
-  const shared = { listeners, tellAll };
+  const shared = { listeners, notifyAll };
   sharedOf.set(signal, shared);
   return shared;
 }

@@ -51,7 +51,7 @@ export class IdleCollector {
   private last: { readonly atMs: number; readonly cpuMs: number; readonly reads: number };
   private nextCollectionMs: number;
   /** The smallest heap size since the last collection. */
-  private leastHeapBytes = 0;
+  private minHeapBytes = 0;
 
   constructor(meters: ProcessMeters, collect: () => void) {
     this.meters = meters;
@@ -71,10 +71,10 @@ export class IdleCollector {
       this.last.reads - last.reads < (elapsedMs / 1000) * IDLE_READS_PER_SECOND;
     if (!isIdle) this.nextCollectionMs = Math.max(this.nextCollectionMs, atMs + IDLE_MS);
     const heapBytes = meters.heapBytes();
-    this.leastHeapBytes = Math.min(this.leastHeapBytes, heapBytes);
-    if (atMs < this.nextCollectionMs || heapBytes <= this.leastHeapBytes * (1 + COLLECTED_GROWTH)) return;
+    this.minHeapBytes = Math.min(this.minHeapBytes, heapBytes);
+    if (atMs < this.nextCollectionMs || heapBytes <= this.minHeapBytes * (1 + COLLECTED_GROWTH)) return;
     this.nextCollectionMs = atMs + COLLECTION_INTERVAL_MS;
-    this.leastHeapBytes = Infinity;
+    this.minHeapBytes = Infinity;
     this.collect();
   }
 }

@@ -23,7 +23,7 @@ import type { BranchMemo, Fields } from '../store/keyspace.js';
 import { decodeBranch, encodeBranch, encodeChild, numberBytes, Page, shortestSeparator } from './page.js';
 import { RankIndex } from './rank-index.js';
 import { type RankRange, readPagesAhead } from './read-ahead.js';
-import { MOST_SEPARATOR_BYTES, type TreeForm, TreeRoot } from './tree-root.js';
+import { MAX_SEPARATOR_BYTES, type TreeForm, TreeRoot } from './tree-root.js';
 
 export interface OrderedOptions {
   /** Whether the elements are ordered by their bytes. */
@@ -49,11 +49,11 @@ const FEW_ITEMS = 4;
 /** An element above this size is large. */
 const LARGE_BYTES = 16 * 1024;
 /** The bytes that are read between two pauses, which take a few milliseconds. */
-const BYTES_A_PIECE = 128 * 1024;
+const BYTES_PER_PIECE = 128 * 1024;
 /** With more pages in memory, a command could do much work that its script is not charged for. */
-const MOST_REUSED_PAGES = 24;
+const MAX_REUSED_PAGES = 24;
 /** The pages that are removed between two pauses. */
-const PAGES_A_PIECE = 1_000;
+const PAGES_PER_PIECE = 1_000;
 const MAX_UNSAVED_PAGES = 4_096;
 /** With write-only fields, the pages that have filled up are released whenever this many bytes have been appended. */
 const RELEASED_BYTES = 32 * 1024;
@@ -111,20 +111,20 @@ export class CountedBTree {
 
   /** Changes the form. A tree with short separators cannot become plain again. */
   convertTo(form: TreeForm): void {
-    if (this.form === 'deque') for (const place of [0, this.count - 1]) this.markChanged(this.descend(place).number, 0);
+    if (this.form === 'deque') for (const rank of [0, this.count - 1]) this.markChanged(this.descend(rank).number, 0);
     this.header.form = form;
     this.isRootChanged = true;
   }
 
   /** See `OpenCollection`. */
   get isReusable(): boolean {
-    return !this.isRootChanged && (this.pages?.size ?? 0) <= MOST_REUSED_PAGES;
+    return !this.isRootChanged && (this.pages?.size ?? 0) <= MAX_REUSED_PAGES;
   }
 
   /** Returns the element at a rank, or undefined if there is none. */
-  at(place: number): Uint8Array | undefined {
-    if (place < 0 || place >= this.count) return undefined;
-    const { page, index } = this.descend(place);
+  at(rank: number): Uint8Array | undefined {
+    if (rank < 0 || rank >= this.count) return undefined;
+    const { page, index } = this.descend(rank);
     return page.element(index);
   }
 
@@ -132,12 +132,12 @@ export class CountedBTree {
   *slice(from: number, to: number, skippedBytes = 0): Paced<Uint8Array[]> {
     const found: Uint8Array[] = [];
     if (this.store.readAhead !== undefined) yield* this.readAhead([[from, to]]);
-    for (let place = Math.max(0, from); ;) {
+    for (let rank = Math.max(0, from); ;) {
       const piece = new PackedStrings(skippedBytes);
-      const isComplete = this.collectPiece(place, to, piece, true);
+      const isComplete = this.collectPiece(rank, to, piece, true);
       piece.toViews(found);
       if (isComplete) return found;
-      place += piece.count;
+      rank += piece.count;
       yield;
     }
   }
@@ -161,15 +161,15 @@ export class CountedBTree {
     const end = Math.min(to, this.count);
     const memo = this.store.branches;
     if (memo !== undefined && !this.isOnePage) return this.collectIndexed(memo, Math.max(0, from), end, found);
-    for (let place = Math.max(0, from); place < end;) {
+    for (let rank = Math.max(0, from); rank < end;) {
       const path: Step[] = [];
-      let { page, index } = this.descend(place, path, 0, keeps);
+      let { page, index } = this.descend(rank, path, 0, keeps);
       const above = path.at(-1);
       for (let next = (above?.index ?? 0) + 1; ; next++) {
-        const count = Math.min(page.length - index, end - place);
+        const count = Math.min(page.length - index, end - rank);
         page.collect(index, index + count, found);
-        place += count;
-        if (place === end || found.bytes >= BYTES_A_PIECE) return place === end;
+        rank += count;
+        if (rank === end || found.bytes >= BYTES_PER_PIECE) return rank === end;
         if (above === undefined || next === above.page.length) break;
         page = this.child(above.page, next, 0, keeps);
         index = 0;
@@ -180,10 +180,10 @@ export class CountedBTree {
 
   /** Works like `collect`, for a tree that is only read. */
   private collectIndexed(memo: BranchMemo, from: number, end: number, found: PackedStrings): boolean {
-    for (let place = from; place < end;) {
+    for (let rank = from; rank < end;) {
       let branch = this.rankIndexOf(memo, 0, this.count);
-      let index = branch.childAt(place);
-      let skipped = place - branch.countBefore(index);
+      let index = branch.childAt(rank);
+      let skipped = rank - branch.countBefore(index);
       for (let level = this.header.height; level > 1; level--) {
         branch = this.rankIndexOf(memo, branch.numberAt(index), branch.countAt(index));
         index = branch.childAt(skipped);
@@ -192,12 +192,12 @@ export class CountedBTree {
       do {
         const number = branch.numberAt(index);
         const leaf = this.decodeLeaf(this.bytesOf(number), number, branch.countAt(index));
-        const count = Math.min(leaf.length - skipped, end - place);
+        const count = Math.min(leaf.length - skipped, end - rank);
         if (count <= 0) throw pageMissing();
         leaf.collect(skipped, skipped + count, found);
-        place += count;
+        rank += count;
         skipped = 0;
-        if (place === end || found.bytes >= BYTES_A_PIECE) return place === end;
+        if (rank === end || found.bytes >= BYTES_PER_PIECE) return rank === end;
       } while (++index < branch.length);
     }
     return true;
@@ -212,12 +212,12 @@ export class CountedBTree {
   }
 
   /**
-   * Returns the page that holds the element at rank `place`, and the rank of its first element. The page is borrowed
+   * Returns the page that holds the element at rank `rank`, and the rank of its first element. The page is borrowed
    * until the next change.
    */
-  pageAt(place: number): { readonly page: Page; readonly first: number } {
-    const { page, index } = this.descend(place);
-    return { page, first: place - index };
+  pageAt(rank: number): { readonly page: Page; readonly first: number } {
+    const { page, index } = this.descend(rank);
+    return { page, first: rank - index };
   }
 
   /** Returns the number of elements before `key`, whether or not it is present. The elements must be sorted. */
@@ -227,11 +227,11 @@ export class CountedBTree {
   }
 
   /** Inserts an element by rank. With short separators, the rank determines the leaf only at the end. */
-  insert(place: number, element: Uint8Array): void {
+  insert(rank: number, element: Uint8Array): void {
     const path: Step[] = [];
     // The element is inserted after its predecessor, so only the first page can get a new first element.
-    const { page, number, index } = this.descend(Math.max(0, place - 1), path);
-    this.insertAt(path, { page, number, index: place === 0 ? 0 : index + 1 }, element);
+    const { page, number, index } = this.descend(Math.max(0, rank - 1), path);
+    this.insertAt(path, { page, number, index: rank === 0 ? 0 : index + 1 }, element);
   }
 
   /** Works like inserting each element at the end, but fills a leaf in one step. */
@@ -269,16 +269,16 @@ export class CountedBTree {
     this.discardAt(path, leaf, rankAt(path, leaf), 1);
   }
 
-  removeAt(place: number): void {
-    this.discardFromPage(place, 1);
+  removeAt(rank: number): void {
+    this.discardFromPage(rank, 1);
   }
 
   /** Removes and returns the element at a rank, which must exist. */
-  takeAt(place: number): Uint8Array {
+  takeAt(rank: number): Uint8Array {
     const path: Step[] = [];
-    const leaf = this.descend(place, path);
+    const leaf = this.descend(rank, path);
     const element = leaf.page.element(leaf.index);
-    this.discardAt(path, leaf, place, 1);
+    this.discardAt(path, leaf, rank, 1);
     return element;
   }
 
@@ -294,7 +294,7 @@ export class CountedBTree {
     const count = Math.max(0, Math.min(to, this.count) - from);
     for (let left = count, pages = 1; left > 0; pages++) {
       left -= this.discardFromPage(from, left);
-      if (pages % PAGES_A_PIECE === 0) yield;
+      if (pages % PAGES_PER_PIECE === 0) yield;
     }
     return count;
   }
@@ -334,7 +334,7 @@ export class CountedBTree {
     if (this.appendedBytes < RELEASED_BYTES || this.isOnePage) return;
     this.appendedBytes = 0;
     const kept: Step[] = [];
-    for (const place of [0, this.count - 1]) kept.push(this.descend(place, kept));
+    for (const rank of [0, this.count - 1]) kept.push(this.descend(rank, kept));
     for (const [number, level] of this.changed ?? []) {
       if (kept.some((step) => step.number === number)) continue;
       this.savePage(number, level);
@@ -345,7 +345,7 @@ export class CountedBTree {
 
   /** Cuts off the long separators of a branch, so that it stays small however much its elements have in common. */
   private maybeTruncate(branch: Page): void {
-    if (branch.sizeBytes <= MOST_SEPARATOR_BYTES) return;
+    if (branch.sizeBytes <= MAX_SEPARATOR_BYTES) return;
     for (let index = 0; index < branch.length; index++) {
       const separator = this.truncated(branch.firstAt(index));
       if (separator.length < branch.firstAt(index).length) branch.setFirst(index, separator);
@@ -353,14 +353,14 @@ export class CountedBTree {
   }
 
   private truncated(separator: Uint8Array): Uint8Array {
-    if (separator.length <= MOST_SEPARATOR_BYTES || !this.mayTruncate || !this.allowsLarge) return separator;
+    if (separator.length <= MAX_SEPARATOR_BYTES || !this.mayTruncate || !this.allowsLarge) return separator;
     this.header.form = 'truncated';
-    return separator.subarray(0, MOST_SEPARATOR_BYTES);
+    return separator.subarray(0, MAX_SEPARATOR_BYTES);
   }
 
   /** Works like `Page.childFor`, for a key that may begin with truncated separators. */
   private childForLong(branch: Page, level: number, key: Uint8Array): number {
-    const prefix = key.subarray(0, MOST_SEPARATOR_BYTES);
+    const prefix = key.subarray(0, MAX_SEPARATOR_BYTES);
     const startOf = (index: number): Uint8Array => {
       if (!bytesEqual(branch.firstAt(index), prefix)) return branch.firstAt(index);
       let page = this.child(branch, index, level - 1);
@@ -412,15 +412,15 @@ export class CountedBTree {
   }
 
   /**
-   * Descends to the element at rank `place`.
+   * Descends to the element at rank `rank`.
    * @param path Receives the branches taken.
    * @param unwanted The number of elements from there on that are not needed. A page that holds only those is not read,
    *   and an empty page stands in for it.
    */
-  private descend(place: number, path?: Step[], unwanted = 0, keeps = true): Step {
+  private descend(rank: number, path?: Step[], unwanted = 0, keeps = true): Step {
     let { root: page, count } = this;
     let number = 0;
-    let at = place;
+    let at = rank;
     for (let level = this.header.height; level > 0; level--) {
       let index = 0;
       if (2 * at < count)
@@ -443,7 +443,7 @@ export class CountedBTree {
     let page = this.root;
     let number = 0;
     for (let level = this.header.height; level > 0; level--) {
-      const isLong = key.length >= MOST_SEPARATOR_BYTES && this.form === 'truncated';
+      const isLong = key.length >= MAX_SEPARATOR_BYTES && this.form === 'truncated';
       const index = isLong ? this.childForLong(page, level, key) : page.childFor(key);
       path.push({ page, number, index });
       number = page.numberAt(index);
@@ -564,16 +564,16 @@ export class CountedBTree {
     return this.form === 'separated' || this.form === 'truncated' || this.form === 'compact';
   }
 
-  /** Removes up to `most` elements from rank `from` on, as far as they are on one page, and returns their number. */
-  private discardFromPage(from: number, most: number): number {
+  /** Removes up to `max` elements from rank `from` on, as far as they are on one page, and returns their number. */
+  private discardFromPage(from: number, max: number): number {
     const path: Step[] = [];
-    return this.discardAt(path, this.descend(from, path, most), from, most);
+    return this.discardAt(path, this.descend(from, path, max), from, max);
   }
 
-  private discardAt(path: readonly Step[], { page, number, index }: Step, from: number, most: number): number {
+  private discardAt(path: readonly Step[], { page, number, index }: Step, from: number, max: number): number {
     this.maybeSavePages();
     const above = path.at(-1);
-    const gone = Math.min(most, (above?.page.countAt(above.index) ?? this.count) - index);
+    const gone = Math.min(max, (above?.page.countAt(above.index) ?? this.count) - index);
     const isAtEnd = from === 0 || from + gone === this.count;
     // The memory of large elements is freed at once.
     const isLazy = isAtEnd && this.form === 'deque' && page.sizeBytes <= FEW_ITEMS * this.pageBytes;
@@ -659,9 +659,9 @@ export class CountedBTree {
 }
 
 function rankAt(path: readonly Step[], leaf: Step): number {
-  let place = leaf.index;
-  for (const { page, index } of path) place += page.countBefore(index);
-  return place;
+  let rank = leaf.index;
+  for (const { page, index } of path) rank += page.countBefore(index);
+  return rank;
 }
 
 /** Returns the error for a missing page. Without it, a search for the page's elements would never terminate. */

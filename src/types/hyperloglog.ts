@@ -26,8 +26,8 @@ const HEADER_BYTES = 16;
 const DENSE_BYTES = HEADER_BYTES + (6 * REGISTERS) / 8;
 
 /** A sparse value becomes dense instead of growing beyond this size, which is Redis's default. */
-const MOST_SPARSE_BYTES = 3000;
-const MOST_SPARSE_VALUE = 32;
+const MAX_SPARSE_BYTES = 3000;
+const MAX_SPARSE_VALUE = 32;
 const LONGEST_VALUE_RUN = 4;
 /** The steps taken to join runs after a change. Any number is correct, and this one gives the same bytes as Redis. */
 const JOIN_STEPS = 5;
@@ -131,7 +131,7 @@ export class HyperLogLog {
   /** Invalidates the cached count. Every change begins with it. */
   markStale(): void {
     if (this.isShared) {
-      const own = new Uint8Array(Math.max(this.length, MOST_SPARSE_BYTES));
+      const own = new Uint8Array(Math.max(this.length, MAX_SPARSE_BYTES));
       own.set(this.buffer);
       this.buffer = own;
       this.isShared = false;
@@ -195,7 +195,7 @@ export class HyperLogLog {
     const after = start + runLength(bytes, at) - index - 1;
     const runs = [...encodeRun(old, index - start), ...encodeRun(value, 1), ...encodeRun(old, after)];
     const growth = runs.length - runBytes(code);
-    if (value > MOST_SPARSE_VALUE || (growth > 0 && this.length + growth > MOST_SPARSE_BYTES)) {
+    if (value > MAX_SPARSE_VALUE || (growth > 0 && this.length + growth > MAX_SPARSE_BYTES)) {
       this.makeDense();
       return this.raise(index, value);
     }

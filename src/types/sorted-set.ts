@@ -9,7 +9,7 @@
  * Encoded scores compare bytewise as the numbers do, because a double without its sign compares like an integer.
  */
 import { bytesEqual, ByteSlab, fromLatin1, toLatin1 } from '../base/bytes.js';
-import { announced, finished, forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from '../base/paced.js';
+import { announced, finished, forEachPaced, ITEMS_PER_PIECE, mapPaced, type Paced } from '../base/paced.js';
 import { PackedStrings } from '../base/packed-strings.js';
 import type { Field } from '../store/hashes/fields.js';
 import type { CollectionFields, Keyspace, OpenCollection } from '../store/keyspace.js';
@@ -170,7 +170,7 @@ export class SortedSet implements OpenCollection {
   /** Works like `members` for a range that needs no pause, and otherwise returns undefined. */
   tryPacked(from: number, to: number): PackedStrings | undefined {
     const found = new PackedStrings(SCORE_BYTES);
-    return to - from <= ITEMS_A_PIECE && this.tree.collect(from, to, found) ? found : undefined;
+    return to - from <= ITEMS_PER_PIECE && this.tree.collect(from, to, found) ? found : undefined;
   }
 
   rankOf(scored: ScoredMember): number {
@@ -178,7 +178,7 @@ export class SortedSet implements OpenCollection {
   }
 
   /** Returns the number of members with a lower score or, with `andThis`, a lower or equal score. */
-  placeOfScore(score: number, andThis: boolean): number {
+  rankOfScore(score: number, andThis: boolean): number {
     const bytes = scoreBytes(score);
     // All members with this score sort before the next higher encoding.
     for (let at = SCORE_BYTES - 1, carries = andThis; carries; at--) {

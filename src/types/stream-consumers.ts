@@ -95,8 +95,8 @@ export class Consumers {
   withNumber(number: number): Consumer {
     const known = this.byNumber.get(number);
     if (known !== undefined) return known;
-    const place = this.directory.rankOf(consumerKey(number));
-    const element = this.directory.at(place);
+    const rank = this.directory.rankOf(consumerKey(number));
+    const element = this.directory.at(rank);
     const consumer = element && this.find(element.subarray(CONSUMER_KEY_BYTES));
     if (consumer?.number !== number) throw new DcacheError('INTERNAL', 'the consumer of a pending entry is missing');
     return consumer;
@@ -104,11 +104,11 @@ export class Consumers {
 
   /** Returns all consumers, sorted by name. */
   *all(): Paced<Consumer[]> {
-    for (let place = 0; place < this.directory.count; place += BATCH) {
-      const elements = yield* this.directory.slice(place, place + BATCH);
+    for (let rank = 0; rank < this.directory.count; rank += BATCH) {
+      const elements = yield* this.directory.slice(rank, rank + BATCH);
       const names = elements.map((element) => element.subarray(CONSUMER_KEY_BYTES));
       for (const name of names) this.find(name);
-      if (place + BATCH < this.directory.count) yield;
+      if (rank + BATCH < this.directory.count) yield;
     }
     return [...this.byNumber.values()].sort(byName);
   }
@@ -120,8 +120,8 @@ export class Consumers {
     if (this.inline.delete(consumer)) return;
     this.stored.delete(consumer);
     this.records.delete(toLatin1(consumer.name));
-    const place = this.directory.rankOf(consumerKey(consumer.number));
-    this.directory.removeAt(place);
+    const rank = this.directory.rankOf(consumerKey(consumer.number));
+    this.directory.removeAt(rank);
   }
 
   /** Deletes all fields. The object is not used afterwards. */

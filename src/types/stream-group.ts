@@ -97,9 +97,9 @@ export class Group {
 
   /** Makes an entry pending for a consumer, even if it is pending for another. */
   *deliver(entry: Pending): Paced<void> {
-    const { place, element } = this.locate(entry.id);
-    if (element !== undefined) this.removeAt(place, element);
-    this.insertPending(place, entry);
+    const { rank, element } = this.locate(entry.id);
+    if (element !== undefined) this.removeAt(rank, element);
+    this.insertPending(rank, entry);
     if (this.deps.writesIndex) this.deps.index.add(indexKey(entry.consumer, entry.id));
     if (++this.changes % STRETCH === 0) yield;
   }
@@ -115,19 +115,19 @@ export class Group {
     if (writesIndex) index.insert(index.count, key);
   }
 
-  private insertPending(place: number, { id, consumer, deliveredMs, deliveries }: Pending): void {
+  private insertPending(rank: number, { id, consumer, deliveredMs, deliveries }: Pending): void {
     const { fields, pending, writesIndex } = this.deps;
     consumer.pending++;
     const delivery = new ByteWriter(16).varint(consumer.number).varint(deliveredMs).varint(deliveries).finish();
-    pending.insert(place, writesIndex ? concatBytes([idBytes(id), delivery]) : idBytes(id));
+    pending.insert(rank, writesIndex ? concatBytes([idBytes(id), delivery]) : idBytes(id));
     if (!writesIndex) fields.set(this.deliveryName(idBytes(id)), delivery);
   }
 
   /** Removes an entry from the pending ones. Returns false if it was not pending. */
   *settle(id: bigint): Paced<boolean> {
-    const { place, element } = this.locate(id);
+    const { rank, element } = this.locate(id);
     if (element === undefined) return false;
-    this.removeAt(place, element);
+    this.removeAt(rank, element);
     if (++this.changes % STRETCH === 0) yield;
     return true;
   }
@@ -145,11 +145,11 @@ export class Group {
     const { pending, index } = this.deps;
     if (index.count < pending.count) return (yield* this.consumers.all()).filter((each) => each.pending > 0);
     const busy: Consumer[] = [];
-    for (let place = 0; place < index.count;) {
-      const key = index.at(place) ?? EMPTY_BYTES;
+    for (let rank = 0; rank < index.count;) {
+      const key = index.at(rank) ?? EMPTY_BYTES;
       const number = consumerNumberIn(key);
       busy.push(this.consumers.withNumber(number));
-      place = index.rankOf(consumerKey(number + 1));
+      rank = index.rankOf(consumerKey(number + 1));
     }
     return busy.sort(byName);
   }
@@ -167,15 +167,11 @@ export class Group {
     const usesIndex = consumer !== undefined && indexEnd !== undefined;
     const end = indexEnd ?? pending.count;
     const found: Pending[] = [];
-    let place = usesIndex ? index.rankOf(indexKey(consumer, from)) : pending.rankOf(idBytes(from));
+    let rank = usesIndex ? index.rankOf(indexKey(consumer, from)) : pending.rankOf(idBytes(from));
     // The first stretch is no longer than the result, which is enough unless a filter drops entries.
-    for (
-      let length = Math.min(count, STRETCH);
-      place < end && found.length < count;
-      place += length, length = STRETCH
-    ) {
-      const behind = Math.min(end, place + length);
-      const elements = yield* usesIndex ? this.indexedElements(place, behind) : pending.slice(place, behind);
+    for (let length = Math.min(count, STRETCH); rank < end && found.length < count; rank += length, length = STRETCH) {
+      const behind = Math.min(end, rank + length);
+      const elements = yield* usesIndex ? this.indexedElements(rank, behind) : pending.slice(rank, behind);
       for (const element of elements) {
         const [number, deliveredMs, deliveries] = this.deliveryOf(element);
         if (to < MAX_ID && idIn(element) > to) return found;
@@ -183,7 +179,7 @@ export class Group {
         found.push({ id: idIn(element), consumer: this.consumers.withNumber(number), deliveredMs, deliveries });
         if (found.length === count) return found;
       }
-      if (place + length < end) yield;
+      if (rank + length < end) yield;
     }
     return found;
   }
@@ -258,14 +254,14 @@ export class Group {
   }
 
   /** Returns the rank that an ID has or would have among the pending entries, and its element if it is pending. */
-  private locate(id: bigint): { readonly place: number; readonly element: Uint8Array | undefined } {
+  private locate(id: bigint): { readonly rank: number; readonly element: Uint8Array | undefined } {
     const { pending } = this.deps;
-    const place = pending.rankOf(idBytes(id));
-    const element = pending.at(place);
-    return { place, element: element !== undefined && idIn(element) === id ? element : undefined };
+    const rank = pending.rankOf(idBytes(id));
+    const element = pending.at(rank);
+    return { rank, element: element !== undefined && idIn(element) === id ? element : undefined };
   }
 
-  private removeAt(place: number, element: Uint8Array): void {
+  private removeAt(rank: number, element: Uint8Array): void {
     const { fields, pending, index } = this.deps;
     const { id, consumer } = this.pendingIn(element);
     consumer.pending--;
@@ -274,7 +270,7 @@ export class Group {
       const indexPlace = index.rankOf(indexKey(consumer, id));
       index.removeAt(indexPlace);
     }
-    pending.removeAt(place);
+    pending.removeAt(rank);
   }
 
   private pendingIn(element: Uint8Array): Pending {

@@ -11,7 +11,7 @@
 import { ByteReader } from '../base/byte-reader.js';
 import { ByteWriter } from '../base/byte-writer.js';
 import { bytesEqual, ByteSlab, EMPTY_BYTES, toLatin1 } from '../base/bytes.js';
-import { announce, ITEMS_A_PIECE, mapPaced, type Paced } from '../base/paced.js';
+import { announce, ITEMS_PER_PIECE, mapPaced, type Paced } from '../base/paced.js';
 import { STATE_FIELD } from '../store/hashes/bucket-tables.js';
 import type { CollectionFields, Keyspace, OpenCollection } from '../store/keyspace.js';
 import { CountedBTree, ONE_PAGE_BYTES, SEQUENCE_PAGE_BYTES } from './counted-btree.js';
@@ -139,14 +139,14 @@ export class Stream implements OpenCollection {
   *entriesAt(from: number, count: number, maxBytes: number): Paced<Entry[]> {
     const entries: Entry[] = [];
     const end = Math.min(from + count, this.length);
-    for (let place = from, bytes = 0; place < end;) {
-      const { page, first } = this.tree.pageAt(place);
-      for (; place < end && place - first < page.length; place++) {
-        const element = page.element(place - first);
+    for (let rank = from, bytes = 0; rank < end;) {
+      const { page, first } = this.tree.pageAt(rank);
+      for (; rank < end && rank - first < page.length; rank++) {
+        const element = page.element(rank - first);
         entries.push(entryIn(element));
         bytes += element.length;
         if (bytes >= maxBytes) return entries;
-        if (entries.length % ITEMS_A_PIECE === 0) yield;
+        if (entries.length % ITEMS_PER_PIECE === 0) yield;
       }
     }
     return entries;
@@ -154,8 +154,8 @@ export class Stream implements OpenCollection {
 
   /** Returns undefined if there is no such entry. */
   find(id: bigint): Entry | undefined {
-    const place = this.rankOf(id);
-    const element = this.tree.at(place);
+    const rank = this.rankOf(id);
+    const element = this.tree.at(rank);
     return element !== undefined && idIn(element) === id ? entryIn(element) : undefined;
   }
 
@@ -171,10 +171,10 @@ export class Stream implements OpenCollection {
 
   /** Removes an entry. Returns false if it did not exist. */
   remove(id: bigint): boolean {
-    const place = this.rankOf(id);
-    const found = this.tree.at(place);
+    const rank = this.rankOf(id);
+    const found = this.tree.at(rank);
     if (found === undefined || idIn(found) !== id) return false;
-    this.tree.removeAt(place);
+    this.tree.removeAt(rank);
     if (id > this.deletedId) this.deletedId = id;
     return true;
   }

@@ -20,7 +20,7 @@ import { numberBytes, Page, writeInt32, writeNumber } from './page.js';
  *   the root too, in a page that is not part of the tree or its count (list.ts).
  * - `separated`: a separator of a sorted set is any short string between its neighbours, and outlives the elements.
  * - `compact`: the root is the only field of a sorted set.
- * - `truncated`: like `separated`, from cluster version 9 on. A separator of `MOST_SEPARATOR_BYTES` may have been cut
+ * - `truncated`: like `separated`, from cluster version 9 on. A separator of `MAX_SEPARATOR_BYTES` may have been cut
  *   off, so a key that begins with it is compared with the first element below it.
  */
 const FORMS = ['plain', 'deque', 'separated', 'compact', 'truncated'] as const;
@@ -29,7 +29,7 @@ export type TreeForm = (typeof FORMS)[number];
 const HEIGHTS = 32;
 const SLAB = new ByteSlab();
 
-export const MOST_SEPARATOR_BYTES = 1024;
+export const MAX_SEPARATOR_BYTES = 1024;
 export const ROOT_NAME = fromLatin1(ROOT_FIELD);
 
 export class TreeRoot {

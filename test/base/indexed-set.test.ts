@@ -5,7 +5,7 @@ import { IndexedSet } from '../../src/base/indexed-set.js';
 test('a bag holds what a set would, whatever comes and goes', () => {
   fc.assert(
     fc.property(fc.array(fc.tuple(fc.nat(9), fc.boolean())), (steps) => {
-      const items = Array.from({ length: 10 }, (_, name) => ({ name, place: -1 }));
+      const items = Array.from({ length: 10 }, (_, name) => ({ name, index: -1 }));
       const bag = new IndexedSet<(typeof items)[number]>();
       const set = new Set<(typeof items)[number]>();
       for (const [name, isComing] of steps) {

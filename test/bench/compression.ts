@@ -29,7 +29,7 @@ const { values: flags } = parseArgs({
     rounds: { type: 'string', default: '5' },
   },
 });
-const say = (line: string): void => void process.stderr.write(`${line}\n`);
+const print = (line: string): void => void process.stderr.write(`${line}\n`);
 
 function bytesOf(flag: 'from' | 'to'): number {
   const bytes = parseBytes(flags[flag]);
@@ -69,7 +69,7 @@ await untilStopped(async (signal) => {
   if (flags.only !== 'cost') {
     const rows: MemoryRow[] = [];
     for (const { name: family, begin } of valueSources(flags.values)) {
-      say(`${family}: up to ${flags.to}`);
+      print(`${family}: up to ${flags.to}`);
       rows.push(
         await measureMemory(family, () => begin(1), { fromBytes: bytesOf('from'), toBytes: bytesOf('to') }, signal),
       );
@@ -77,7 +77,7 @@ await untilStopped(async (signal) => {
     tables.push(memoryTable(rows));
   }
   if (flags.only !== 'memory') {
-    say('what a value costs');
+    print('what a value costs');
     tables.push(costTable(costs(Number(flags.rounds))));
   }
   process.stdout.write(`${tables.join('\n\n')}\n`);

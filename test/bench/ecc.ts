@@ -74,7 +74,7 @@ if (unknown !== undefined) {
 }
 
 const plan = flags.quick ? QUICK : FULL;
-const say = (line: string): void => void process.stderr.write(`${line}\n`);
+const print = (line: string): void => void process.stderr.write(`${line}\n`);
 const show = (table: string): void => void (flags.json || process.stdout.write(`\n${table}\n`));
 const results: Record<string, unknown> = {
   machine: { cpus: cpus().length, model: cpus()[0]?.model, node: process.version },
@@ -83,24 +83,24 @@ const results: Record<string, unknown> = {
 if (wanted.includes('memory')) {
   const codes = plan.memory.codes.filter(({ k, m }) => flags.nodes === undefined || k + m === Number(flags.nodes));
   const counts = flags.entries?.split(',').map(Number) ?? plan.memory.counts;
-  const rows = await measureMemory({ ...plan.memory, codes, counts }, say);
+  const rows = await measureMemory({ ...plan.memory, codes, counts }, print);
   results.memory = rows;
   show(memoryTable(rows));
   show(partsTable(rows));
 }
 if (wanted.includes('groups')) {
   const entries = Number(flags.entries?.split(',')[0] ?? plan.groups.entries);
-  const rows = await measureGroups({ ...plan.groups, entries }, say);
+  const rows = await measureGroups({ ...plan.groups, entries }, print);
   results.groups = rows;
   show(groupsTable(rows));
 }
 if (wanted.includes('stall')) {
-  const rows = await measureStalls(plan.stall, say);
+  const rows = await measureStalls(plan.stall, print);
   results.stall = rows;
   show(stallTable(rows));
 }
 if (wanted.includes('handover')) {
-  const rows = await measureHandOvers(plan.handover, say);
+  const rows = await measureHandOvers(plan.handover, print);
   results.handover = rows;
   show(handOverTable(rows));
 }

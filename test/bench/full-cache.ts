@@ -17,7 +17,7 @@ import { sampleNode, type NodeSample } from './full-cache/samples.js';
 const SAMPLE_INTERVAL_MS = 60_000;
 const MIB = 2 ** 20;
 /** Keys that are written, for each byte of the cap: about four times as much as three nodes hold. */
-const KEYS_A_MIB = 6_000;
+const KEYS_PER_MIB = 6_000;
 const LARGEST_DIFFERENCE = 0.1;
 
 const { values: flags } = parseArgs({
@@ -41,7 +41,7 @@ await cluster.startAll({ 'max-memory': flags['max-memory'], eviction: 'lru' });
 const plans = [...cluster.plans.values()];
 const load = new FullCacheLoad(
   plans.map(({ redis }) => redis),
-  Math.round((capBytes / MIB) * KEYS_A_MIB),
+  Math.round((capBytes / MIB) * KEYS_PER_MIB),
 );
 const samples: (readonly NodeSample[])[] = [];
 try {

@@ -25,7 +25,7 @@ const ADDED = 5;
 /** Of a node, in MiB: with less a new cluster has fewer groups than it usually has (cluster/map/map-planner.ts). */
 const USUAL_CAPS: Readonly<Record<string, number>> = { '3+2': 1440, '2+1': 608 };
 /** Of what is free, so that whatever else runs here goes on. */
-const MOST_OF_MEMORY = 0.5;
+const MAX_OF_MEMORY = 0.5;
 
 const CLIENTS = 64;
 const WARM_UP_MS = 3_000;
@@ -44,10 +44,10 @@ const { values: flags } = parseArgs({
     json: { type: 'boolean', default: false },
   },
 });
-const say = (line: string): void => void process.stderr.write(`${line}\n`);
+const print = (line: string): void => void process.stderr.write(`${line}\n`);
 
 function refuse(why: string): never {
-  say(why);
+  print(why);
   process.exit(2);
 }
 
@@ -69,7 +69,7 @@ async function underLoad(
   const cluster = await ProcessCluster.start(shape);
   const connection = new DcacheConnection(cluster.endpoints, TIMEOUT_MS);
   try {
-    say(`${NODES} nodes get ${workload.keys} entries`);
+    print(`${NODES} nodes get ${workload.keys} entries`);
     await fillWith(connection, workload);
     const load = new SteadyLoad(connection, workload);
     await load.capacity(CLIENTS, WARM_UP_MS);
@@ -77,10 +77,10 @@ async function underLoad(
       flags.rate === undefined
         ? Math.round(PART_OF_CAPACITY * (await load.capacity(CLIENTS, CAPACITY_MS)))
         : numberOf('rate', flags.rate);
-    say(`${rate} ops/s from now on`);
+    print(`${rate} ops/s from now on`);
     load.start(rate, 'before');
     await pause(QUIET_MS);
-    say(`${ADDED} nodes are added`);
+    print(`${ADDED} nodes are added`);
     load.enter('nodes start');
     const growth = await growBy(cluster, ADDED, () => load.enter('places move'));
     load.enter('after');
@@ -100,13 +100,13 @@ if (flags.capacity) {
   const usual = USUAL_CAPS[flags.code] ?? refuse(`with --code=${flags.code} say what --cap is to be`);
   const capMib = flags.cap === undefined ? usual : numberOf('cap', flags.cap);
   const needed = (NODES + ADDED) * capMib;
-  const allowed = (MOST_OF_MEMORY * freemem()) / 2 ** 20;
+  const allowed = (MAX_OF_MEMORY * freemem()) / 2 ** 20;
   if (needed > allowed) {
     refuse(
       `${NODES + ADDED} nodes of ${capMib} MiB are more than half of the free memory: choose a smaller --cap, or --code=2+1`,
     );
   }
-  const taken = await measureCapacity({ shape, capMib, added: ADDED }, say);
+  const taken = await measureCapacity({ shape, capMib, added: ADDED }, print);
   process.stdout.write(flags.json ? `${JSON.stringify({ machine, capMib, taken }, null, 2)}\n` : capacityTable(taken));
 } else {
   const { rate, phases, growth } = await underLoad(shape);

@@ -12,7 +12,7 @@ import { ALWAYS, FOREVER, type KvRequest, isWrite } from '../../src/store/reques
 
 const MILLION = 1_000_000;
 const VALUE = Buffer.alloc(100, 7);
-const FIELDS_A_REQUEST = 500;
+const FIELDS_PER_REQUEST = 500;
 const ROUNDS = 5;
 const REQUESTS = 50_000;
 
@@ -37,8 +37,8 @@ function memoryOf(fieldsEach: number): Record<string, number | string> {
   store.setMemoryRules({ ...NO_CAP, knowsCollections: true, hasSmallRecords: true });
   for (let at = 0; at < MILLION; at += fieldsEach) {
     if (fieldsEach === 1) ask(store, setString(at));
-    for (let from = 0; fieldsEach > 1 && from < fieldsEach; from += FIELDS_A_REQUEST) {
-      ask(store, setFields(at, from, Math.min(FIELDS_A_REQUEST, fieldsEach - from)));
+    for (let from = 0; fieldsEach > 1 && from < fieldsEach; from += FIELDS_PER_REQUEST) {
+      ask(store, setFields(at, from, Math.min(FIELDS_PER_REQUEST, fieldsEach - from)));
     }
   }
   const { totalBytes, liveBytes, indexBytes } = accountOf(store.segmentStore);
@@ -63,8 +63,8 @@ function costOf(fields: number): Record<string, number | string> {
   const store = new SegmentKvStore();
   store.setMemoryRules({ ...NO_CAP, knowsCollections: true, hasSmallRecords: true });
   const key = nameOf(0);
-  for (let from = 0; from < fields; from += FIELDS_A_REQUEST) {
-    ask(store, setFields(0, from, Math.min(FIELDS_A_REQUEST, fields - from)));
+  for (let from = 0; from < fields; from += FIELDS_PER_REQUEST) {
+    ask(store, setFields(0, from, Math.min(FIELDS_PER_REQUEST, fields - from)));
   }
   return {
     'set µs': timeOf(store, (number) => setFields(0, number, 1), fields),

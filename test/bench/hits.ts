@@ -75,8 +75,9 @@ async function main(plans: readonly Plan[]): Promise<void> {
   const body: string[][] = [];
   for (const plan of plans) {
     const shape = `${plan.size.keyBytes} + ${whole(plan.size.valueBytes)}`;
-    const say = (line: string): void => void process.stderr.write(`${whole(process.uptime())} s, ${shape}: ${line}\n`);
-    const rows = await untilStopped((signal) => measureShape(plan, say, signal));
+    const print = (line: string): void =>
+      void process.stderr.write(`${whole(process.uptime())} s, ${shape}: ${line}\n`);
+    const rows = await untilStopped((signal) => measureShape(plan, print, signal));
     for (const { system, residentBytes, keys, missRatio } of rows) {
       const misses = `${(100 * missRatio).toFixed(2)}%`;
       body.push([shape, system, whole(residentBytes / MIB), whole(keys), misses, (plan.reads / keys).toFixed(1)]);

@@ -37,17 +37,17 @@ process.once('SIGINT', () => process.exit());
 for (const nodes of flags.nodes.split(',').map(Number)) {
   const count = flags.groups === undefined ? (PLACES * nodes) / (CODE.k + CODE.m) : Number(flags.groups);
   const cluster = new SimulatedCluster(CODE, nodes, groupsOver(nodes, count));
-  const say = (what: string): void => void process.stdout.write(`  ${what}\n`);
+  const print = (what: string): void => void process.stdout.write(`  ${what}\n`);
   process.stdout.write(`${nodes} nodes, ${count} groups, a map of ${(cluster.mapBytes / 1024).toFixed(0)} KiB\n`);
   cluster.run(2_000);
-  say(`nothing happens: ${told(cluster.run(2_000))}`);
+  print(`nothing happens: ${told(cluster.run(2_000))}`);
   cluster.kill((number) => number % 3 === 0);
-  say(`a third is lost: ${told(cluster.run(3_000))}`);
+  print(`a third is lost: ${told(cluster.run(3_000))}`);
   cluster.start();
   const back = cluster.runUntil(() => cluster.unfinished === 0, LONGEST_MS);
-  say(`it is back, and whole after ${seconds(back.tookMs)}: ${told(back.work)}`);
+  print(`it is back, and whole after ${seconds(back.tookMs)}: ${told(back.work)}`);
   cluster.add(Math.ceil(nodes / 10));
   const isBalanced = (): boolean => cluster.unfinished === 0 && cluster.places[0] - cluster.places[1] <= 2;
   const grown = cluster.runUntil(isBalanced, LONGEST_MS);
-  say(`one in ten is added, and has its share after ${seconds(grown.tookMs)}: ${told(grown.work)}`);
+  print(`one in ten is added, and has its share after ${seconds(grown.tookMs)}: ${told(grown.work)}`);
 }

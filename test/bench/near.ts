@@ -27,7 +27,7 @@ const KEYS = Array.from({ length: 100_000 }, (_, i) => `key:${String(i).padStart
 const VALUE = 'x'.repeat(100);
 const LANES = 50;
 /** Writes are asked for in batches, of which so many may be under way before the reader waits. */
-const [BATCH, MOST_BATCHES] = [50, 8];
+const [BATCH, MAX_BATCHES] = [50, 8];
 const HELD = KEYS.slice(0, 500);
 
 interface Cache {
@@ -81,7 +81,7 @@ async function lap(cache: Cache, writer: ChildProcess | undefined): Promise<numb
         if (writer !== undefined) batches++;
         writer?.send('write');
       }
-      while (batches > (isOver ? 0 : MOST_BATCHES)) await pause(1);
+      while (batches > (isOver ? 0 : MAX_BATCHES)) await pause(1);
     }
   };
   await Promise.all(Array.from({ length: LANES }, lane));

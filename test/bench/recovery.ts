@@ -52,7 +52,7 @@ const scenes = flags.only.split(',').map((name) => {
   process.stderr.write(`--only takes names of ${Object.keys(SCENES).join(', ')}; "${name}" is none\n`);
   process.exit(2);
 });
-const say = (line: string): void => void process.stderr.write(`${line}\n`);
+const print = (line: string): void => void process.stderr.write(`${line}\n`);
 
 const execArgv = flags.prof === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${resolve(flags.prof)}`];
 const cluster = await ProcessCluster.start({ ...eccShape(RS_3_2), execArgv }, { 'recovery-rate': flags.rate });
@@ -64,7 +64,7 @@ try {
   for (const scene of scenes) {
     const row = await measureReturn(cluster, client, SIZE, entries, 'n2', scene);
     rows.push(row);
-    say(
+    print(
       `${scene.absence}, ${scene.lanes} lanes: ${row.seconds.toFixed(1)} s, sent ${presentBytes(row.sentBytes)}, kept ${presentBytes(row.keptBytes)}`,
     );
   }

@@ -49,7 +49,7 @@ interface Plan {
   readonly json: boolean;
 }
 
-const say = (line: string): void => void process.stderr.write(`${line}\n`);
+const print = (line: string): void => void process.stderr.write(`${line}\n`);
 
 function readPlan(): Plan {
   const { values: flags } = parseArgs({
@@ -158,7 +158,7 @@ async function runWorkload(plan: Plan, workload: Workload, signal: AbortSignal):
     if (scenario.type === 'phases' && scenario.valkey !== undefined)
       valkey = await startRedisServers(0, signal, undefined, [], scenario.valkey);
     for await (const row of measurementsOf(plan, { cluster, restMs, pipeline, signal }, workload, valkey)) {
-      for (const line of [progressLine(row), ...errorLines(row)]) say(line);
+      for (const line of [progressLine(row), ...errorLines(row)]) print(line);
       rows.push(row);
     }
     return rows;

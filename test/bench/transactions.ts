@@ -7,7 +7,7 @@ import { cpuSecondsOf } from '../../src/bench/measure/proc.js';
 import { median } from '../../src/bench/measure/statistics.js';
 import { startDcache } from './redis/systems.js';
 
-const [KEYS_A_COMMAND, CONNECTIONS, COMMANDS_A_CONNECTION] = [100, 8, 8];
+const [KEYS_PER_COMMAND, CONNECTIONS, COMMANDS_PER_CONNECTION] = [100, 8, 8];
 const [WARM_UP_ROUNDS, ROUNDS] = [5, 5];
 const VALUE = 'v'.repeat(100);
 
@@ -30,10 +30,10 @@ try {
       for (const [name, send] of Object.entries(COMMANDS)) {
         const before = cpuSecondsOf(system.pids);
         let next = 0;
-        const nextKeys = (): string[] => Array.from({ length: KEYS_A_COMMAND }, () => `key:${next++}`);
+        const nextKeys = (): string[] => Array.from({ length: KEYS_PER_COMMAND }, () => `key:${next++}`);
         await Promise.all(
           clients.map(async (client) => {
-            for (let i = 0; i < COMMANDS_A_CONNECTION; i++) await send(client, nextKeys());
+            for (let i = 0; i < COMMANDS_PER_CONNECTION; i++) await send(client, nextKeys());
           }),
         );
         if (round >= 0) samples.get(name)?.[port]?.push((1e6 * (cpuSecondsOf(system.pids) - before)) / next);

@@ -6,7 +6,7 @@ import { ECC_FAULTS, RAFT_FAULTS } from '../simulator/fault-counts.js';
 
 const TESTS = join(import.meta.dirname, '..');
 const HEADING = '## Failure coverage';
-const LEAST_ROWS = 24;
+const MIN_ROWS = 24;
 
 const text = readFileSync(join(TESTS, '../docs/internals/testing.md'), 'utf8');
 const section = text.slice(text.indexOf(HEADING)).split(/^## /m)[1] ?? '';
@@ -21,7 +21,7 @@ const rows = section
 const quoted = (cell: string): string[] => [...cell.matchAll(/"([^"]+)"/g)].map(([, words = '']) => words);
 
 test('there is a row for every failure', () => {
-  expect(rows.length).toBeGreaterThanOrEqual(LEAST_ROWS);
+  expect(rows.length).toBeGreaterThanOrEqual(MIN_ROWS);
 });
 
 describe.each(rows)('$failure', ({ simulator, tests }) => {

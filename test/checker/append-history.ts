@@ -19,7 +19,7 @@ export interface AppendTransaction {
 
 const ACTIVE_KEYS = 5;
 /** After this many transactions the oldest key is replaced, so that values stay small and missing keys keep occurring. */
-const TRANSACTIONS_A_KEY = 25;
+const TRANSACTIONS_PER_KEY = 25;
 
 /** Runs the commands in ARGV, which are separated by bars. It declares only its first key. */
 export const APPEND_SCRIPT = `local replies = {}
@@ -54,7 +54,7 @@ export class AppendHistory {
   }
 
   beginRandom(prng: Prng): AppendTransaction {
-    const first = Math.floor(this.transactions.length / TRANSACTIONS_A_KEY);
+    const first = Math.floor(this.transactions.length / TRANSACTIONS_PER_KEY);
     const keys = (length: number): string[] => [
       ...new Set(Array.from({ length }, () => `${this.prefix}${first + prng.below(ACTIVE_KEYS)}`)),
     ];

@@ -3,7 +3,7 @@ import { bufferCodec, jsonCodec } from '../../src/client/codec.js';
 import { DcacheClient } from '../../src/client/client.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { FakeNode, mapAnswers, type Answer } from '../support/fake-node.js';
-import { PATIENCE_MS } from '../support/until.js';
+import { MAX_WAIT_MS } from '../support/until.js';
 import { waitFor } from '../support/wait-for.js';
 
 const cleanups: (() => Promise<void>)[] = [];
@@ -84,14 +84,14 @@ describe('a computation that does not end', () => {
 test('a slow computation is still waited for by whoever began it, and gives its value to those who wait', async () => {
   const client = clientOf({ timeoutMs: 100 });
   // Connecting must not count against the short timeout.
-  await client.count({ timeoutMs: PATIENCE_MS });
+  await client.count({ timeoutMs: MAX_WAIT_MS });
   const [slow, other] = [held('report'), held('never')];
   const first = client.getOrSet('slow', slow.produce);
   const second = client.getOrSet('slow', other.produce);
   await waitFor('the second one helps himself', () => other.begun() === 1);
   slow.end();
   expect(await Promise.all([first, second])).toEqual(['report', 'report']);
-  expect(await client.get('slow', { timeoutMs: PATIENCE_MS })).toBe('report');
+  expect(await client.get('slow', { timeoutMs: MAX_WAIT_MS })).toBe('report');
 });
 
 describe('callers of one computation', () => {

@@ -5,7 +5,7 @@ import { bufferCodec } from '../../src/client/codec.js';
 import { CallTime } from '../../src/client/multi-key.js';
 import type { CallOptions } from '../../src/client/options.js';
 import { FakeNode, mapAnswers } from '../support/fake-node.js';
-import { PATIENCE_MS } from '../support/until.js';
+import { MAX_WAIT_MS } from '../support/until.js';
 
 const KEYS = Array.from({ length: 2_000 }, (_, i) => `key ${i}`);
 let node: FakeNode;
@@ -20,7 +20,7 @@ test.each([
   ['of the client, without an answer to any key', { timeoutMs: 200 }, undefined],
 ])('the time %s is for all keys', async (_, ofClient, ofCall) => {
   const client = new DcacheClient({ endpoints: [node.address], ...ofClient });
-  await client.count({ timeoutMs: PATIENCE_MS });
+  await client.count({ timeoutMs: MAX_WAIT_MS });
   node.answer = () => new Promise(() => undefined);
   const calls = [
     () => client.mget(KEYS, ofCall),

@@ -7,7 +7,7 @@ import type { DcacheClientOptions } from '../../src/client/options.js';
 import { DcacheError, type ErrorCode } from '../../src/base/errors.js';
 import { FakeNode, mapAnswers, type Answer } from '../support/fake-node.js';
 import { freePorts } from '../support/free-ports.js';
-import { PATIENCE_MS } from '../support/until.js';
+import { MAX_WAIT_MS } from '../support/until.js';
 import { waitFor } from '../support/wait-for.js';
 
 const cleanups: (() => Promise<void>)[] = [];
@@ -34,7 +34,7 @@ async function connectedClientOf(node: FakeNode, options: DcacheClientOptions = 
   const client = clientOf([node], options);
   const { answer } = node;
   node.answer = mapAnswers();
-  await client.count({ timeoutMs: PATIENCE_MS });
+  await client.count({ timeoutMs: MAX_WAIT_MS });
   node.answer = answer;
   node.received.length = 0;
   return client;

@@ -41,7 +41,7 @@ export const THREE = founders('n1', 'n2', 'n3');
 let nextIncarnation = 1;
 
 /** A node without a place, of the founders n1, n2, n3, with changes. */
-export function speaker(nodeId: string, changed: Partial<NodeIdentity> = {}): NodeIdentity {
+export function nodeIdentity(nodeId: string, changed: Partial<NodeIdentity> = {}): NodeIdentity {
   return {
     nodeId: nodeId as NodeId,
     raftId: 0,

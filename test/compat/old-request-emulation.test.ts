@@ -57,7 +57,7 @@ const run = (ask: Ask, request: KvRequest): Promise<KvAnswer> =>
   isOfVersion2(request) ? emulateWithOldRequests(ask, request, () => NOW_MS) : ask(request);
 
 /** Versions may differ: several writes take the place of one. */
-function told(reply: KvReply): unknown {
+function oldValue(reply: KvReply): unknown {
   return 'version' in reply ? { ...reply, version: reply.version > 0 } : reply;
 }
 
@@ -75,10 +75,12 @@ test('each is answered, and changes the store, as the new one', async () => {
           message: error.message,
         }));
         if (expected.type === 'rejected') expect(answer).toMatchObject({ type: 'rejected', message: expected.message });
-        else expect(told(answer as KvAnswer)).toEqual(told(expected));
+        else expect(oldValue(answer as KvAnswer)).toEqual(oldValue(expected));
         const { key } = request;
-        expect(told(decide(old, { type: 'inspect', key }))).toEqual(told(decide(now, { type: 'inspect', key })));
-        expect(told(decide(old, { type: 'get', key }))).toEqual(told(decide(now, { type: 'get', key })));
+        expect(oldValue(decide(old, { type: 'inspect', key }))).toEqual(
+          oldValue(decide(now, { type: 'inspect', key })),
+        );
+        expect(oldValue(decide(old, { type: 'get', key }))).toEqual(oldValue(decide(now, { type: 'get', key })));
       }
     }),
   );

@@ -46,12 +46,12 @@ test('a large element is refused at once until all nodes support it', async () =
 
 test('databases are there as soon as all nodes know them, and nobody waits long for that', async () => {
   const { service } = cache;
-  let isTold = false;
-  void service.untilFeature('databases').then(() => (isTold = true));
+  let reportsFlushes = false;
+  void service.untilFeature('databases').then(() => (reportsFlushes = true));
   await vi.advanceTimersByTimeAsync(500);
-  expect([isTold, service.features.databases]).toEqual([false, false]);
+  expect([reportsFlushes, service.features.databases]).toEqual([false, false]);
   await vi.runAllTimersAsync();
-  expect([isTold, service.features.databases]).toEqual([true, false]);
+  expect([reportsFlushes, service.features.databases]).toEqual([true, false]);
   cache.clusterVersion = FEATURE_VERSIONS.databases;
   await service.untilFeature('databases');
   expect(service.features.databases).toBe(true);

@@ -10,7 +10,7 @@ import { fetchClusterReport } from '../../src/grpc/cluster-client.js';
 import { clientDialer } from '../../src/security/client-dialer.js';
 import { takeDefaultPorts } from '../process/default-places.js';
 import { Child } from '../support/child.js';
-import { PATIENCE_MS, until } from '../support/until.js';
+import { MAX_WAIT_MS, until } from '../support/until.js';
 import { blocksOf, ROOT } from './pages.js';
 
 const PAGES = [
@@ -173,7 +173,7 @@ describe('the quickstart', () => {
     try {
       await client.says('and waiting');
       const [, port] = /connected to (\d+)/.exec(client.stdout) ?? [];
-      const { nodes } = await fetchClusterReport(defaultNode(1).clientListen, PATIENCE_MS, clientDialer({}));
+      const { nodes } = await fetchClusterReport(defaultNode(1).clientListen, MAX_WAIT_MS, clientDialer({}));
       const master = nodes.find(({ redisAddress }) => redisAddress === `127.0.0.1:${port}`);
       process.kill(master?.pid ?? expect.fail(`no node has port ${port}`), 'SIGKILL');
       await cluster.says(`${master?.nodeId} was killed by SIGKILL`);

@@ -12,7 +12,7 @@ import { EMPTY_CONF_STATE } from '../../src/raft/types.js';
 import { waitFor } from '../support/wait-for.js';
 
 const MIB = 1024 * 1024;
-const speaker = (raftId: number): NodeIdentity => ({
+const nodeIdentity = (raftId: number): NodeIdentity => ({
   nodeId: `n${raftId}` as NodeId,
   raftId,
   clusterId: '0123456789abcdef0123456789abcdef',
@@ -44,8 +44,8 @@ class Peer implements PeerHandler {
     this.raftId = raftId;
   }
 
-  speaker(): NodeIdentity {
-    return speaker(this.raftId);
+  nodeIdentity(): NodeIdentity {
+    return nodeIdentity(this.raftId);
   }
 
   onPeerMessages(messages: readonly PeerMessage[]): void {

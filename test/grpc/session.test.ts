@@ -13,7 +13,7 @@ import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../src/store/r
 import { SilentAddress } from '../../src/grpc/channel.js';
 import { FakeCache, NO_ADMIN } from '../support/fake-cache.js';
 import { raftTopology } from '../support/topology.js';
-import { PATIENCE_MS } from '../support/until.js';
+import { MAX_WAIT_MS } from '../support/until.js';
 import { beforeTimeout, LONG_TIMEOUT_MS, waitFor } from '../support/wait-for.js';
 
 const key = Uint8Array.of(1);
@@ -62,7 +62,7 @@ afterEach(async () => {
   await server.close(0);
 });
 
-const ask = (request: KvRequest, timeoutMs = PATIENCE_MS): Promise<KvReply> =>
+const ask = (request: KvRequest, timeoutMs = MAX_WAIT_MS): Promise<KvReply> =>
   client.execute(request, timeoutMs, false);
 const failureOf = (reply: Promise<unknown>): Promise<unknown> => reply.catch((error: unknown) => error);
 const arrive = (count: number): Promise<void> =>
@@ -73,7 +73,7 @@ test('a forwarder reports a port that a request could not connect to, until it i
   const forwarder = new SessionForwarder(() => '');
   await server.close(0);
   expect(forwarder.cannotConnect(address)).toBe(false);
-  await new Promise((onFailure) => forwarder.forward(address, GET, PATIENCE_MS, { onReply: onFailure, onFailure }));
+  await new Promise((onFailure) => forwarder.forward(address, GET, MAX_WAIT_MS, { onReply: onFailure, onFailure }));
   expect(forwarder.cannotConnect(address)).toBe(true);
   server = new ClientServer(cache.service, NO_ADMIN, NULL_LOGGER);
   await server.listen(address);
@@ -86,7 +86,7 @@ describe('a session', () => {
     const replies = [ask(GET), client.execute(SET, 170_000, true)];
     await arrive(2);
     expect(cache.asked.map(({ request, timeoutMs, forwarded }) => [request.type, timeoutMs, forwarded])).toEqual([
-      ['get', PATIENCE_MS, false],
+      ['get', MAX_WAIT_MS, false],
       ['set', 170_000, true],
     ]);
     cache.asked[1]?.resolve(DONE);
@@ -105,7 +105,7 @@ describe('a session', () => {
     const nobody = new SessionClient(`127.0.0.1:${port}`);
     await nobody.prepare();
     expect(nobody.isConnected).toBe(false);
-    expect(await failureOf(nobody.execute(GET, PATIENCE_MS, false))).toMatchObject({ code: 'UNREACHABLE' });
+    expect(await failureOf(nobody.execute(GET, MAX_WAIT_MS, false))).toMatchObject({ code: 'UNREACHABLE' });
     nobody.close();
   });
 
@@ -207,13 +207,13 @@ describe('a request that is given up', () => {
   test('before it was sent, is definitely not done', async () => {
     const abort = new AbortController();
     abort.abort();
-    expect(await failureOf(client.execute(SET, PATIENCE_MS, false, abort.signal))).toMatchObject({ code: 'CANCELLED' });
+    expect(await failureOf(client.execute(SET, MAX_WAIT_MS, false, abort.signal))).toMatchObject({ code: 'CANCELLED' });
     expect(client.pending).toBe(0);
   });
 
   test('while it was under way, is unknown, and a late reply is not taken for another', async () => {
     const abort = new AbortController();
-    const failure = failureOf(client.execute(SET, PATIENCE_MS, false, abort.signal));
+    const failure = failureOf(client.execute(SET, MAX_WAIT_MS, false, abort.signal));
     await arrive(1);
     abort.abort();
     expect(await failure).toMatchObject({ code: 'OUTCOME_UNKNOWN' });

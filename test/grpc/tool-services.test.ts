@@ -61,16 +61,16 @@ describe('a health check', () => {
   ])('watched for "%s" tells %j', async (service, expected) => {
     const call = client.makeServerStreamRequest('/grpc.health.v1.Health/Watch', same, same, asked(service));
     call.on('error', () => undefined); // it is cancelled below
-    const told: number[] = [];
+    const reported: number[] = [];
     await new Promise<void>((resolve) => {
       call.on('data', (bytes: Buffer) => {
-        told.push(HealthCheckResponse.decode(bytes).status);
+        reported.push(HealthCheckResponse.decode(bytes).status);
         node.obstacle = 'no leader elected yet';
-        if (told.length === expected.length) resolve();
+        if (reported.length === expected.length) resolve();
       });
     });
     call.cancel();
-    expect(told).toEqual(expected);
+    expect(reported).toEqual(expected);
   });
 });
 

@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { DcacheClient, type DcacheError } from '../../src/index.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { needs, type Requirement } from '../support/requirements.js';
-import { PATIENCE_MS } from '../support/until.js';
+import { MAX_WAIT_MS } from '../support/until.js';
 import type { KvClient } from './kv-client.js';
 import type { NodeAddresses } from './protocols.js';
 import { RedisKvClient } from './redis-kv-client.js';
@@ -63,7 +63,7 @@ export async function failure(work: Promise<unknown>): Promise<DcacheError> {
 
 /** Calls `ask` until its answer satisfies `enough`. */
 export async function eventually<T>(ask: () => Promise<T>, enough: (answer: T) => boolean): Promise<T> {
-  const deadline = performance.now() + PATIENCE_MS;
+  const deadline = performance.now() + MAX_WAIT_MS;
   for (;;) {
     const answer = await ask();
     if (enough(answer)) return answer;

@@ -18,7 +18,7 @@ import { errorOfReply } from '../support/redis-errors.js';
 import type { KvClient } from './kv-client.js';
 
 /** A node tries for five seconds itself. */
-const PATIENCE_MS = 30_000;
+const MAX_WAIT_MS = 30_000;
 
 const CONDITIONS = { none: 'NX', some: 'XX', longer: 'GT', shorter: 'LT' } as const;
 
@@ -227,7 +227,7 @@ export class RedisKvClient<V> implements KvClient<V> {
 
   /** Asks again where nothing was done, as the client library does. */
   private async ask<Reply>(command: string, ...args: (Word | Word[])[]): Promise<Reply> {
-    const deadlineMs = performance.now() + PATIENCE_MS;
+    const deadlineMs = performance.now() + MAX_WAIT_MS;
     for (;;) {
       try {
         return (await this.redis.callBuffer(command, ...(args.flat() as (string | Buffer)[]))) as Reply;

@@ -39,54 +39,54 @@ export function describeKv(
 
     beforeAll(async () => {
       cluster = await start();
-      for (const speaker of speakers) speaker.connect(cluster.nodes);
+      for (const nodeIdentity of speakers) nodeIdentity.connect(cluster.nodes);
     });
 
     afterAll(async () => {
-      await Promise.all(speakers.map((speaker) => speaker.close()));
+      await Promise.all(speakers.map((nodeIdentity) => nodeIdentity.close()));
       await cluster?.stop();
     });
 
     describe('with all nodes up', () => {
-      for (const speaker of speakers) {
-        describe(`over ${speaker.name}`, () => {
-          speaker.skipWhatIsLeftOut();
-          const isUpToLimits = upToLimits.some(({ name }) => name === speaker.name);
-          const context = speaker.contextOf(isUpToLimits ? ALL : LESS);
+      for (const nodeIdentity of speakers) {
+        describe(`over ${nodeIdentity.name}`, () => {
+          nodeIdentity.skipWhatIsLeftOut();
+          const isUpToLimits = upToLimits.some(({ name }) => name === nodeIdentity.name);
+          const context = nodeIdentity.contextOf(isUpToLimits ? ALL : LESS);
           requests(context);
-          if (!speaker.leavesOut('hashes')) describe('hashes', () => hashes(context));
-          if (!speaker.leavesOut('transactions')) describe('transactions', () => transactions(context));
-          if (!speaker.leavesOut('values in the making')) {
+          if (!nodeIdentity.leavesOut('hashes')) describe('hashes', () => hashes(context));
+          if (!nodeIdentity.leavesOut('transactions')) describe('transactions', () => transactions(context));
+          if (!nodeIdentity.leavesOut('values in the making')) {
             describe('values in the making', () => valuesInTheMaking(context));
           }
           if (!isUpToLimits) return;
           // What is refused is refused before it matters who is up.
-          if (!speaker.leavesOut('bad input')) describe('bad input', () => badInput(context));
-          if (!speaker.leavesOut('on the wire')) describe('on the wire', () => wire(context));
+          if (!nodeIdentity.leavesOut('bad input')) describe('bad input', () => badInput(context));
+          if (!nodeIdentity.leavesOut('on the wire')) describe('on the wire', () => wire(context));
         });
       }
     });
     for (let down = 1; down <= losses; down++) {
       describe(`with ${down} of its nodes down`, () => {
-        const before = new Map(speakers.map((speaker) => [speaker, new WhatWasThere()]));
+        const before = new Map(speakers.map((nodeIdentity) => [nodeIdentity, new WhatWasThere()]));
         beforeAll(async () => {
           for (const [{ text, bytes }, values] of before) await values.set(text, bytes);
           const left = (await cluster?.loseNode()) ?? [];
-          for (const speaker of speakers) await speaker.goOnWith(left);
+          for (const nodeIdentity of speakers) await nodeIdentity.goOnWith(left);
         });
         // For all of them first: the requests flush.
-        for (const [speaker, values] of before) {
-          describe(`what was there before, over ${speaker.name}`, () => {
-            speaker.skipWhatIsLeftOut();
-            whatWasThere(speaker.contextOf(LESS), values);
+        for (const [nodeIdentity, values] of before) {
+          describe(`what was there before, over ${nodeIdentity.name}`, () => {
+            nodeIdentity.skipWhatIsLeftOut();
+            whatWasThere(nodeIdentity.contextOf(LESS), values);
           });
         }
-        for (const speaker of speakers) {
-          describe(`over ${speaker.name}`, () => {
-            speaker.skipWhatIsLeftOut();
-            const context = speaker.contextOf(LESS);
+        for (const nodeIdentity of speakers) {
+          describe(`over ${nodeIdentity.name}`, () => {
+            nodeIdentity.skipWhatIsLeftOut();
+            const context = nodeIdentity.contextOf(LESS);
             requests(context);
-            if (!speaker.leavesOut('hashes')) describe('hashes', () => hashes(context));
+            if (!nodeIdentity.leavesOut('hashes')) describe('hashes', () => hashes(context));
           });
         }
       });

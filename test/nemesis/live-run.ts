@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect } from 'vitest';
 import type { ClusterShape } from '../../src/bench/cluster/shape.js';
 import { requireBuild } from '../support/dist.js';
-import { PATIENCE_MS } from '../support/until.js';
+import { MAX_WAIT_MS } from '../support/until.js';
 import { kindsFor } from './faults.js';
 import { describeFailure, describeReport, type RunReport } from './report.js';
 import type { Protocol } from './protocols.js';
@@ -30,7 +30,7 @@ export async function expectToPass(
     lengthMs: seconds * 1_000,
     kinds: kindsFor(shape.mode === 'raft'),
     network: 'proxies' as const,
-    wholeBoundMs: PATIENCE_MS,
+    wholeBoundMs: MAX_WAIT_MS,
     output: folder,
     trace: false,
   };

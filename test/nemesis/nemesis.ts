@@ -19,10 +19,10 @@ import { Finding } from './verdict.js';
 const DCACHE = fileURLToPath(new URL('../../bin/dcache', import.meta.url));
 const WATCH_MS = 500;
 /** A report costs every node a few connections. */
-const LOOK_MS = 1_000;
+const CHECK_INTERVAL_MS = 1_000;
 const LOOK_WHILE_CLEAR_MS = 3_000;
 /** How long a fault waits for others to be over; then the next one is drawn. */
-const PATIENCE_MS = 4_000;
+const MAX_WAIT_MS = 4_000;
 /** By how much a round may be longer for its first fault, unless it is the last moment of a run. */
 const FIRST_FAULT_MS = 120_000;
 /** A node that is asked to stop gives up handing over after 10 s, and may be alone on a busy machine. */
@@ -82,13 +82,13 @@ export class Nemesis {
     try {
       // Nodes that a busy machine has taken away may leave no room for a fault in all that time.
       const endMs = (): number =>
-        untilMs + (done.length === 0 && untilMs - beganMs >= PATIENCE_MS ? FIRST_FAULT_MS : 0);
+        untilMs + (done.length === 0 && untilMs - beganMs >= MAX_WAIT_MS ? FIRST_FAULT_MS : 0);
       while (performance.now() < endMs() && failures.length === 0) {
         // Drawn whole, whatever becomes of it, so that what follows is the same again.
         const ofStrike = prng.fork();
         await pause(ofStrike.below(maxGapMs));
         const fault = drawFault(ofStrike, kinds, { nodes: this.nodes, suffering: this.budget.suffering });
-        const charges = await this.afford(fault, Math.min(endMs(), performance.now() + PATIENCE_MS));
+        const charges = await this.afford(fault, Math.min(endMs(), performance.now() + MAX_WAIT_MS));
         if (charges === undefined) continue;
         done.push(this.execute(fault, charges, ofStrike).catch((error: unknown) => void failures.push(error)));
       }
@@ -257,7 +257,7 @@ export class Nemesis {
     try {
       await this.checkNodes();
       const sinceMs = performance.now() - this.lookedAtMs;
-      if (sinceMs > (this.budget.isClear ? LOOK_WHILE_CLEAR_MS : LOOK_MS)) await this.look();
+      if (sinceMs > (this.budget.isClear ? LOOK_WHILE_CLEAR_MS : CHECK_INTERVAL_MS)) await this.look();
     } finally {
       this.watching = false;
     }

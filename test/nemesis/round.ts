@@ -28,7 +28,7 @@ import { drawWorkload, Workload } from './workload.js';
 const STALL_BOUND_MS = 30_000;
 const CLIENTS = 4;
 /** Where faults and a busy machine have let fewer through, clients go on when all is mended: a history of a few would say little. */
-const LEAST_DONE = 200;
+const MIN_DONE = 200;
 const READ_TIMEOUT_MS = 20_000;
 /** Kept values that are read after each round; all of them at the end of the run. */
 const SAMPLE = 400;
@@ -179,7 +179,7 @@ async function strikeWhileAnswered(plan: RoundPlan, { nemesis }: RoundDeps, work
   });
   try {
     await Promise.race([nemesis.strike({ ...plan, untilMs }), stalled]);
-    await Promise.race([workload.untilDone(LEAST_DONE), stalled]);
+    await Promise.race([workload.untilDone(MIN_DONE), stalled]);
   } finally {
     clearInterval(timer);
   }

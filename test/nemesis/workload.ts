@@ -32,7 +32,7 @@ const LARGE_ONE_IN = 120;
 /** A lane that was refused does not ask again in the same breath. */
 const PAUSE_AFTER_FAILURE_MS = 30;
 /** Nothing waits for longer than its own timeout; beyond this a client has forgotten a request. */
-const PATIENCE_MS = 60_000;
+const MAX_WAIT_MS = 60_000;
 
 export function drawWorkload(prng: Prng): WorkloadParameters {
   return {
@@ -102,7 +102,7 @@ export class Workload {
     this.stopped = true;
     let timer: NodeJS.Timeout | undefined;
     const patience = new Promise<false>((resolve) => {
-      timer = setTimeout(() => resolve(false), PATIENCE_MS);
+      timer = setTimeout(() => resolve(false), MAX_WAIT_MS);
     });
     const all = Promise.all(this.lanes).then(() => true);
     const ended = await Promise.race([all, patience]);

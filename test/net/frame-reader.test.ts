@@ -90,9 +90,9 @@ test('what is read to where the reader says comes out as it went in, large paylo
         const kept: { readonly payload: Uint8Array; readonly expected: Uint8Array }[] = [];
         let read = 0;
         for (let at = 0; at < sent.length;) {
-          const room = reader.room();
-          const count = Math.min(room.length, sent.length - at, Number(reads.next().value));
-          room.set(sent.subarray(at, at + count));
+          const freeSpace = reader.freeSpace();
+          const count = Math.min(freeSpace.length, sent.length - at, Number(reads.next().value));
+          freeSpace.set(sent.subarray(at, at + count));
           at += count;
           const arrived = reader.onRead(count).map(({ payload }) => {
             const expected = (frames[read++] ?? sent).slice(FRAME_HEADER_BYTES);

@@ -11,7 +11,7 @@ import { NearLink } from '../../src/links/near/near-link.js';
 import { PeerLink } from '../../src/links/pubsub/peer-link.js';
 import { nodeIntroduction } from '../../src/net/handshake.js';
 import { PLAIN } from '../../src/security/dialer.js';
-import { speaker } from '../cluster/some-members.js';
+import { nodeIdentity } from '../cluster/some-members.js';
 import { append, CLUSTER, FAST, LinkPeer, linkSelf, nodeId } from '../links/data/link-peer.js';
 import { AskedNode } from '../links/forwarding/asked-node.js';
 import { FakeCache, NO_ADMIN } from '../support/fake-cache.js';
@@ -101,7 +101,7 @@ export const LINK_KINDS: Readonly<Record<string, () => Promise<Listening>>> = {
     const handler = { admitPeer: ignore, onPeerMessages: ignore, onControl: ignore } satisfies Partial<PeerHandler>;
     const deps = { handler: () => handler, onRefused: ignore, onOver: ignore };
     const dial = (address: string): Send => {
-      const lane = new ControlSendQueue(address, speaker('n1', { raftId: 1 }), PLAIN);
+      const lane = new ControlSendQueue(address, nodeIdentity('n1', { raftId: 1 }), PLAIN);
       return (data) => lane.send({ type: 'propose', from: 1, to: 2, term: 1, proposals: [{ type: 'normal', data }] });
     };
     return { address: await listen((socket) => acceptControlLink(socket, deps)), dial };

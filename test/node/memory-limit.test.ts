@@ -58,8 +58,8 @@ describe('without --max-memory', () => {
       { maxBytes: 161 * MIB, policy: 'noeviction' },
       { limitBytes: 512 * MIB, nodes: 1 },
     );
-    const raise = (mib: number, isRefilling: boolean): number | false =>
-      rules.raise(mib * MIB, isRefilling) && rules.maxBytes / MIB;
+    const raise = (mib: number, isResyncing: boolean): number | false =>
+      rules.raise(mib * MIB, isResyncing) && rules.maxBytes / MIB;
     expect([raise(200, false), raise(301, false), raise(0, true), raise(0, true), raise(0, true)]).toEqual([
       312,
       338,

@@ -28,7 +28,7 @@ function under(maxBytes: number, isClusterServing = false): Persistence {
     checkpoints: () => undefined,
     codecOf: () => expect.unreachable('there is no journal'),
   };
-  return new Persistence({ ...node, ...unused, persist: () => 'stop', heldBytes: () => 1, say: () => undefined });
+  return new Persistence({ ...node, ...unused, persist: () => 'stop', heldBytes: () => 1, print: () => undefined });
 }
 
 test('a disk is held against the memory cap from the start', async () => {
@@ -46,12 +46,12 @@ test('values that do not fit under the cap keep the node from starting, and stay
   await expect(under(1_000).read()).rejects.toThrow('restore its previous --max-memory');
   const next = under(Infinity);
   await next.read();
-  expect(next.restoredImages.lives.map(({ incarnation }) => incarnation)).toEqual(IMAGE.lives);
-  expect(next.restoredImages.passOn()[0]?.lives).toEqual([...IMAGE.lives, life(1, 3).incarnation]);
+  expect(next.restoredImages.incarnations.map(({ incarnation }) => incarnation)).toEqual(IMAGE.incarnations);
+  expect(next.restoredImages.passOn()[0]?.incarnations).toEqual([...IMAGE.incarnations, life(1, 3).incarnation]);
 });
 
 test('what would only have spared a transfer gives way, once the folder is this process’s', async () => {
-  await under(Infinity).write([{ ...IMAGE, lives: [] }]);
+  await under(Infinity).write([{ ...IMAGE, incarnations: [] }]);
   const file = join(dataFolder, 'values', 'group-3');
   const next = under(1_000);
   await next.read();
@@ -74,12 +74,12 @@ test.each(['group-3', 'journal-1'])('an I/O error in %s is damage, and no reason
   const persistence = under(Infinity);
   vi.spyOn(persistence.folder, 'read').mockRejectedValue(Object.assign(new Error('i/o error'), { code: 'EIO' }));
   await persistence.read();
-  expect(persistence.restoredImages.lives).toEqual([]);
+  expect(persistence.restoredImages.incarnations).toEqual([]);
 });
 
 /** Starts a node on an image that it has no memory for, and so deletes. */
 async function startWithoutTheImage(isClusterServing: boolean): Promise<Persistence> {
-  await under(Infinity).write([{ ...IMAGE, lives: [] }]);
+  await under(Infinity).write([{ ...IMAGE, incarnations: [] }]);
   const persistence = under(1_000, isClusterServing);
   await persistence.read();
   await persistence.start();

@@ -405,8 +405,8 @@ export class MapStore implements KvStore {
       const key = toLatin1(request.key);
       const isChange = request.type === 'change-hash' && next?.type === 'change-hash';
       const isSame = isChange && (request.change.of ?? 'hash') === (next.change.of ?? 'hash');
-      const goesOn = isSame && toLatin1(next.key) === key;
-      if (goesOn) continue;
+      const isContinued = isSame && toLatin1(next.key) === key;
+      if (isContinued) continue;
       replies.push(...this.applyRun(key, run));
       run = [];
     }

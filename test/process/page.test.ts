@@ -10,7 +10,7 @@ import { RS_3_2, untilRedundant } from './ecc-scene.js';
 
 const RS_2_1: ClusterShape = { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } };
 const MINUTE_MS = 60_000;
-const LOOK_MS = 3_000;
+const CHECK_INTERVAL_MS = 3_000;
 
 /** Does something again and again until the function that it returns is called. */
 function again(work: () => Promise<unknown>): () => Promise<void> {
@@ -29,7 +29,7 @@ async function untilTold(scene: Scene, words: string): Promise<string> {
   // As in a bookmark, or a link of a dashboard.
   const address = `http://somebody:secret@${scene.planOf('n1').http}/`;
   const page = await scene.until(`the page says "${words}"`, async () => {
-    const shown = await dumpPage(address, LOOK_MS);
+    const shown = await dumpPage(address, CHECK_INTERVAL_MS);
     return shown.includes(words) ? shown : undefined;
   });
   process.stderr.write(`page.test.ts: "${words}" after ${Math.round((performance.now() - startedAtMs) / 1000)} s\n`);

@@ -11,7 +11,7 @@ import { SHAPES } from '../redis-clients/redis-cluster.js';
 import { requireBuild } from '../support/dist.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { NEEDS_LINUX } from '../support/requirements.js';
-import { PATIENCE_MS, until } from '../support/until.js';
+import { MAX_WAIT_MS, until } from '../support/until.js';
 
 const KEYS = Array.from({ length: 60 }, (_, i) => `key:${i}`);
 
@@ -53,7 +53,7 @@ describe.each(SHAPES)('in %s', NEEDS_LINUX, (_, shape) => {
     const client = new Cluster(cluster.redisClusterEndpoints.map((address) => `redis://${address}`));
     client.on('error', () => undefined);
     try {
-      const { nodes } = await cluster.untilWhole(PATIENCE_MS);
+      const { nodes } = await cluster.untilWhole(MAX_WAIT_MS);
       const ids = nodes.toSorted((a, b) => Number(b.role === 'leader') - Number(a.role === 'leader'));
       const links = cuts.map(([from, to]) => [ids[from]?.nodeId ?? '', ids[to]?.nodeId ?? ''] as const);
       await client.set('before', 'the cut');
@@ -78,7 +78,7 @@ describe.each(SHAPES)('in %s', NEEDS_LINUX, (_, shape) => {
       }
 
       for (const link of links) await cluster.network.set(...link, OPEN);
-      await cluster.untilWhole(PATIENCE_MS);
+      await cluster.untilWhole(MAX_WAIT_MS);
       expect(await client.get('before')).toBe('the cut');
     } finally {
       client.disconnect();

@@ -10,15 +10,15 @@ const ECC: ClusterShape = { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } };
 
 /** Writes until it is stopped. Resolves with how many were done; rejects when one was not. */
 function writing(client: DcacheClient): () => Promise<number> {
-  let goesOn = true;
+  let isContinued = true;
   const done = (async () => {
     let count = 0;
-    for (; goesOn; count++) await client.set(`key ${count % 50}`, String(count));
+    for (; isContinued; count++) await client.set(`key ${count % 50}`, String(count));
     return count;
   })();
   done.catch(() => undefined);
   return () => {
-    goesOn = false;
+    isContinued = false;
     return done;
   };
 }

@@ -40,7 +40,7 @@ describe('check quorum', () => {
   });
 
   it('a follower whose leader was late, and there all the same, waits longer for it the next time', () => {
-    const node = new TestNode(1, { voters: VOTERS, checkQuorum: true, preVote: true, maxPatience: 4 });
+    const node = new TestNode(1, { voters: VOTERS, checkQuorum: true, preVote: true, maxTimeoutFactor: 4 });
     const ticksUntilCampaign = (): number => {
       for (let ticks = 1; ; ticks++) {
         node.tick();

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { PeerMessage } from '../../src/raft/messages.js';
 import { ELECTION_TICKS, TestNode } from './test-node.js';
 
-const OPTIONS = { voters: [1, 2, 3], checkQuorum: true, preVote: true, maxPatience: 4 };
+const OPTIONS = { voters: [1, 2, 3], checkQuorum: true, preVote: true, maxTimeoutFactor: 4 };
 
 /** A node that handles neither ticks nor messages while it flushes a vote or entries, as in raft mode. */
 class SlowNode extends TestNode {

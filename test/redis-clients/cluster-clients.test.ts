@@ -12,7 +12,7 @@ import { playScene, SCENE_TIMEOUT_MS, type Scene } from '../process/harness.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { SHAPES } from './redis-cluster.js';
 
-const PATIENCE_MS = 3_000;
+const MAX_WAIT_MS = 3_000;
 const KEYS = Array.from({ length: 60 }, (_, i) => `key:${i}`);
 
 interface ClusterClient {
@@ -62,7 +62,7 @@ const LEARNS_ANEW = (name: string): boolean => name !== 'node-redis 5';
 
 /** A request for a node that is gone may wait for it for ever. */
 function patiently(answers: Promise<unknown[]>): Promise<unknown[]> {
-  const given = new Promise<unknown[]>((resolve) => setTimeout(() => resolve([]), PATIENCE_MS).unref());
+  const given = new Promise<unknown[]>((resolve) => setTimeout(() => resolve([]), MAX_WAIT_MS).unref());
   return Promise.race([answers.catch(() => []), given]);
 }
 

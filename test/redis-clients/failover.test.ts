@@ -11,7 +11,7 @@ import { RedisSocket } from '../support/redis-socket.js';
 import { RedisCache } from './redis-cache.js';
 import { SHAPES } from './redis-cluster.js';
 
-const LANES_A_CLIENT = 4;
+const LANES_PER_CLIENT = 4;
 const COUNTERS = 5;
 const LISTS = 12;
 
@@ -23,7 +23,7 @@ class Counting {
   private readonly lanes: Promise<void>[];
 
   constructor(clients: readonly RedisCache[]) {
-    this.lanes = clients.flatMap((client) => Array.from({ length: LANES_A_CLIENT }, (_, i) => this.count(client, i)));
+    this.lanes = clients.flatMap((client) => Array.from({ length: LANES_PER_CLIENT }, (_, i) => this.count(client, i)));
   }
 
   async stop(): Promise<void> {

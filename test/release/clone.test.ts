@@ -15,7 +15,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { PATIENCE_MS } from '../support/until.js';
+import { MAX_WAIT_MS } from '../support/until.js';
 
 const ROOT = join(import.meta.dirname, '../..');
 /** Only base of src/: these tests are about the commands, and compile a dozen times. */
@@ -186,7 +186,7 @@ describe('with a compiled command line', () => {
       output += chunk.toString();
     });
     const ended = new Promise((resolve) => child.on('close', resolve));
-    await expect.poll(() => output, { timeout: PATIENCE_MS }).toContain('cluster start --debug');
+    await expect.poll(() => output, { timeout: MAX_WAIT_MS }).toContain('cluster start --debug');
     child.kill('SIGTERM');
     expect(await ended).toBe(7);
     expect(output).toContain('stopped cleanly');

@@ -23,14 +23,22 @@ function decode(bytes: Uint8Array): readonly DataMessage[] {
 /** Of a log that flows. */
 function append(group: number, epoch: number, prevIndex: number): Append {
   const entries = [{ index: prevIndex + 1, epoch, bytes: Uint8Array.of(99) }];
-  const place = { group, position: 1, epoch, joinIndex: 0 };
-  return { type: 'append', ...place, prevIndex, prevEpoch: epoch, commitIndex: prevIndex, entries, askedBytes: 0 };
+  const shardPosition = { group, position: 1, epoch, joinIndex: 0 };
+  return {
+    type: 'append',
+    ...shardPosition,
+    prevIndex,
+    prevEpoch: epoch,
+    commitIndex: prevIndex,
+    entries,
+    askedBytes: 0,
+  };
 }
 
 function answer(group: number, epoch: number, index: number): AppendReply {
-  const place = { group, position: 1, epoch, joinIndex: 0 };
+  const shardPosition = { group, position: 1, epoch, joinIndex: 0 };
   const memory = { freeBytes: Number.MAX_SAFE_INTEGER, pressure: 'none' } as const;
-  return { type: 'append-reply', ...place, status: 'matched', index, appliedIndex: index - 1, ...memory };
+  return { type: 'append-reply', ...shardPosition, status: 'matched', index, appliedIndex: index - 1, ...memory };
 }
 
 const small = fc.integer({ min: 1, max: 300 });

@@ -50,7 +50,7 @@ export function playHeldUpAck(): void {
       pace: new TransferPace(),
       port: recordingPort([]),
     },
-    { epoch: EPOCH, backups: [BACKUP], learners: [], holder: HOLDER, versionFloor: 1_000_000 },
+    { epoch: EPOCH, replicas: [BACKUP], learners: [], holder: HOLDER, versionFloor: 1_000_000 },
   );
   const acknowledge = (epoch: number, index: number): void => {
     const reply: AppendReply = {

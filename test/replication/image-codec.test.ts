@@ -17,8 +17,8 @@ function read(file: Uint8Array, pool = new SlabPool()): ReadImage {
 
 test('an image is read as it was written', () => {
   const image = read(FILE);
-  const { lives, logStarts, mapIndex, history } = IMAGE;
-  expect(image).toMatchObject({ lives, logStarts, mapIndex, history, damaged: 0 });
+  const { incarnations, logStarts, mapIndex, history } = IMAGE;
+  expect(image).toMatchObject({ incarnations, logStarts, mapIndex, history, damaged: 0 });
   const [after, before] = [image, IMAGE].map(({ partitions }) =>
     partitions.map(({ store, ...rest }) => ({ ...rest, state: hashOfPartition(store) })),
   );

@@ -18,11 +18,11 @@ describe('what is held back of a large cap', () => {
   test('is reckoned for each position once, as in a new cluster, unless places are given', () => {
     // 9 partitions, the parity of 2 groups, the 6 shards of a rebuild, 2 for a moment, 3 regions.
     expect(reserveBytes(GIB, RS32)).toBe((9 * 2.5 + 2 * 2 + 6 + 2 + 3) * UNIT);
-    expect(reserveBytes(GIB, { ...RS32, places: { data: 3, parity: 2 } })).toBe(reserveBytes(GIB, RS32));
+    expect(reserveBytes(GIB, { ...RS32, shardCounts: { data: 3, parity: 2 } })).toBe(reserveBytes(GIB, RS32));
   });
 
   test('grows by what each place more needs, and is little without any', () => {
-    const reserveOf = (data: number, parity: number) => reserveBytes(GIB, { ...RS32, places: { data, parity } });
+    const reserveOf = (data: number, parity: number) => reserveBytes(GIB, { ...RS32, shardCounts: { data, parity } });
     expect(reserveOf(4, 2) - reserveOf(3, 2)).toBe(2.5 * UNIT);
     expect(reserveOf(3, 3) - reserveOf(3, 2)).toBe((3 * 2.5 + 2) * UNIT);
     expect(reserveOf(0, 0)).toBe((6 + 2 + 3) * UNIT);
@@ -33,7 +33,7 @@ describe('how many places a node has room for', () => {
   test('is the share of a node of a new cluster under the least cap, and more under a larger one', () => {
     const least = minMemoryLimitBytes(RS32);
     expect(mostPlaces(least, RS32)).toBe(5);
-    expect(mostPlaces(least, { ...RS32, places: { data: 0, parity: 0 } })).toBe(5);
+    expect(mostPlaces(least, { ...RS32, shardCounts: { data: 0, parity: 0 } })).toBe(5);
     expect(mostPlaces(2 * least, RS32)).toBeGreaterThan(5);
     expect(mostPlaces(Infinity, RS32)).toBe(1_000);
   });
@@ -48,9 +48,9 @@ describe('how many places a node has room for', () => {
         const least = minMemoryLimitBytes({ k, m, layout });
         for (let data = 0; data <= k; data++) {
           for (let parity = 0; parity <= m; parity++) {
-            const most = mostPlaces(least, { k, m, layout, places: { data, parity } });
+            const most = mostPlaces(least, { k, m, layout, shardCounts: { data, parity } });
             expect([k, m, data, parity, most >= k + m]).toEqual([k, m, data, parity, true]);
-            expect(reserveBytes(least, { k, m, layout, places: { data, parity } })).toBeLessThanOrEqual(
+            expect(reserveBytes(least, { k, m, layout, shardCounts: { data, parity } })).toBeLessThanOrEqual(
               reserveBytes(least, { k, m, layout }),
             );
           }
@@ -62,7 +62,7 @@ describe('how many places a node has room for', () => {
 
 describe('the memory of a node', () => {
   const memoryOf = (policy: 'noeviction' | 'lru') =>
-    new NodeMemory(new SlabPool(), { maxBytes: GIB, policy }, { ...RS32, places: { data: 3, parity: 2 } });
+    new NodeMemory(new SlabPool(), { maxBytes: GIB, policy }, { ...RS32, shardCounts: { data: 3, parity: 2 } });
 
   test('holds back more as soon as it has more places, and less when it has fewer', () => {
     const memory = memoryOf('noeviction');

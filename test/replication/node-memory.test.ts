@@ -68,7 +68,7 @@ test('with lru, a node that is short calls on those who keep their values unused
 
 test('a reset to a limit that is too low for the shard positions leaves memory for values', () => {
   const rules = { maxBytes: Infinity, policy: 'lru' as const, ceilingBytes: Infinity };
-  const shape = { k: 2, m: 1, layout: STANDARD_LAYOUT, places: { data: 8, parity: 4 } };
+  const shape = { k: 2, m: 1, layout: STANDARD_LAYOUT, shardCounts: { data: 8, parity: 4 } };
   const memory = new NodeMemory(new SlabPool(), rules, shape);
   rules.maxBytes = 16 * MIB;
   memory.followLimit();

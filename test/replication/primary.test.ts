@@ -51,7 +51,7 @@ beforeEach(() => {
       pace: new TransferPace(),
       port: recordingPort(effects),
     },
-    { epoch: 2, backups: [b, c], learners: [], holder: HOLDER, versionFloor: 1_000_000 },
+    { epoch: 2, replicas: [b, c], learners: [], holder: HOLDER, versionFloor: 1_000_000 },
   );
 });
 
@@ -160,7 +160,7 @@ describe('a change', () => {
   test('is committed by those who stay when a member leaves', () => {
     const index = set();
     reply(b, index);
-    primary.onConfiguration({ epoch: 3, backups: [b], learners: [], holder: HOLDER, versionFloor: 1_000_000 });
+    primary.onConfiguration({ epoch: 3, replicas: [b], learners: [], holder: HOLDER, versionFloor: 1_000_000 });
     expect(primary.commitIndex).toBe(0);
     reply(b, index, { epoch: 3 });
     expect(primary.commitIndex).toBe(index);
@@ -184,7 +184,7 @@ test('a primary that has let go serves again in a newer epoch only', () => {
   reply(c, 0);
   primary.letGo(2);
   expect(primary.serving).toBe(false);
-  primary.onConfiguration({ epoch: 3, backups: [b, c], learners: [], holder: HOLDER, versionFloor: 1_000_000 });
+  primary.onConfiguration({ epoch: 3, replicas: [b, c], learners: [], holder: HOLDER, versionFloor: 1_000_000 });
   expect(primary.serving).toBe(true);
 });
 
@@ -192,7 +192,7 @@ test('a primary near the end of its indexes takes no writes', () => {
   reply(b, 0);
   reply(c, 0);
   expect(primary.isFull).toBe(false);
-  primary.onConfiguration({ epoch: 2, backups: [b, c], learners: [], holder: HOLDER, versionFloor: 10 });
+  primary.onConfiguration({ epoch: 2, replicas: [b, c], learners: [], holder: HOLDER, versionFloor: 10 });
   expect(primary.isFull).toBe(true);
 });
 

@@ -27,9 +27,9 @@ export function someImage(): GroupImage {
     mapIndex: 17,
     history: { lossGeneration: 2, droppedDictionaries: 300 },
     group: 3,
-    place: 1,
+    shardPosition: 1,
     logStarts: [0, 2 ** 24],
-    lives: [life(1).incarnation, life(1, 2).incarnation],
+    incarnations: [life(1).incarnation, life(1, 2).incarnation],
     partitions: [{ position: 1, store: partition, appliedIndex: 200, appliedEpoch: 3, header: EMPTY_HEADER, entries }],
     parity: {
       shards: [{ number: 1, block, contributions: [{ position: 0, checksum: -5 }] }],
@@ -42,17 +42,17 @@ export function someImage(): GroupImage {
 export const SOME_RECORDS: readonly JournalRecord[] = [
   { type: 'head', m: 2, previousBytes: 300 },
   {
-    type: 'lives',
+    type: 'incarnations',
     mapIndex: 9,
-    lives: [1, 2].map((each) => ({ incarnation: life(1, each).incarnation, isWhole: each > 1 })),
+    incarnations: [1, 2].map((each) => ({ incarnation: life(1, each).incarnation, isWhole: each > 1 })),
   },
   {
     type: 'begin',
-    head: { clusterId: CLUSTER, nodeId: life(1).nodeId, mapIndex: 17, group: 3, place: 1, logStarts: [0, 5] },
+    head: { clusterId: CLUSTER, nodeId: life(1).nodeId, mapIndex: 17, group: 3, shardPosition: 1, logStarts: [0, 5] },
   },
   { type: 'entry', group: 3, position: 1, entry: { index: 6, epoch: 4, bytes: Uint8Array.of(1, 2, 3) } },
   { type: 'durable', group: 3, position: 1, index: 6 },
-  { type: 'cut', group: 3, name: { life: 2, serial: 1 } },
+  { type: 'cut', group: 3, name: { incarnation: 2, serial: 1 } },
   { type: 'history', group: 3, history: { lossGeneration: 2, droppedDictionaries: 300 } },
   { type: 'revoke', group: 3 },
 ];

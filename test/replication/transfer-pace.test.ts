@@ -119,9 +119,9 @@ describe('the pace of transfers', () => {
     for (; first.mayCut(0); sent++) first.onCut(SEGMENT_BYTES);
     first.end();
     first.end();
-    let room = 0;
-    for (; second.mayCut(0); room++) second.onCut(SEGMENT_BYTES);
-    expect(room).toBe(sent);
+    let allocator = 0;
+    for (; second.mayCut(0); allocator++) second.onCut(SEGMENT_BYTES);
+    expect(allocator).toBe(sent);
   });
 });
 

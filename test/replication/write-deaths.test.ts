@@ -65,7 +65,7 @@ function play({ victims }: Scene, at: number): readonly string[] | undefined {
   world.writeSome(WRITES, (turns) => {
     if (turns !== at) return false;
     met = situations(world);
-    for (const place of victims) world.mishaps.crash(place);
+    for (const shardPosition of victims) world.mishaps.crash(shardPosition);
     expect(world.nodes.filter(({ self }) => self === undefined)).toHaveLength(victims.length);
     return true;
   });

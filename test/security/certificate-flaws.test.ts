@@ -5,7 +5,7 @@ import { PeerServer } from '../../src/grpc/peer/peer-server.js';
 import { flawOf } from '../../src/security/certificate-flaws.js';
 import { protect, type Security } from '../../src/security/node-security.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
-import { speaker } from '../cluster/some-members.js';
+import { nodeIdentity } from '../cluster/some-members.js';
 import { TestAuthority } from '../support/certificates.js';
 
 /** As public authorities make them. */
@@ -61,7 +61,7 @@ describe('between two nodes, one of which has an expired one', () => {
     const server = new PeerServer(NULL_LOGGER, undefined, to.guardNodes(PROTOCOL));
     const port = await server.listen('127.0.0.1:0');
     const transport = new GrpcPeerTransport(from.dialer);
-    transport.serve({ speaker: () => speaker('n1') } as Parameters<typeof transport.serve>[0]);
+    transport.serve({ nodeIdentity: () => nodeIdentity('n1') } as Parameters<typeof transport.serve>[0]);
     const told = await transport.hello(`127.0.0.1:${port}`, 5_000).catch(String);
     await server.close();
     return told;

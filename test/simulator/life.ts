@@ -54,7 +54,7 @@ export interface LifeWorld extends PeerWorld, RequestWorld {
 
 export interface LifeOptions {
   readonly host: string;
-  readonly speaker: NodeIdentity;
+  readonly nodeIdentity: NodeIdentity;
   readonly founders: readonly Founder[];
   /** As --replace has it: with an empty disk it takes the place of the node that had its name at another address. */
   readonly replaces: boolean;
@@ -100,7 +100,7 @@ export class Life implements PeerListener {
   private pulse = 0;
 
   constructor(world: LifeWorld, options: LifeOptions) {
-    const { host, speaker, disk, clockRate, prng, clock, memoryRules } = options;
+    const { host, nodeIdentity, disk, clockRate, prng, clock, memoryRules } = options;
     const { time, parameters } = world;
     const own = { memoryRules, compression: NO_COMPRESSION, cgroup: undefined, ecc: undefined };
     this.settings = new NodeSettings(own, () => Promise.reject(new Error('scenarios propose at the leader')));
@@ -108,7 +108,7 @@ export class Life implements PeerListener {
     this.cluster = world.name;
     this.disk = disk;
     this.world = world;
-    const runId = speaker.incarnation.toString(16).padStart(40, '0');
+    const runId = nodeIdentity.incarnation.toString(16).padStart(40, '0');
     const addresses = { redisAddress: `${host}:7501`, sentinelAddress: `${host}:7701` };
     this.nodeReport = { runId, ...addresses, isAccepting: true, usedNames: [] };
     const onDefect = (error: unknown): void => this.onDefect(error);
@@ -122,10 +122,10 @@ export class Life implements PeerListener {
     this.toControl = hop(this.dataThread, this.controlThread);
     this.toData = hop(this.controlThread, this.dataThread);
     const { controlThread, logThread } = this;
-    const writingThread = speaker.mode === 'ecc' ? logThread : controlThread;
+    const writingThread = nodeIdentity.mode === 'ecc' ? logThread : controlThread;
     disk.mount({ onWritten: (durationMs) => writingThread.block(durationMs), crash: options.crash });
     const log =
-      speaker.mode === 'ecc'
+      nodeIdentity.mode === 'ecc'
         ? logInThread(disk, logThread, hop(controlThread, logThread), hop(logThread, controlThread))
         : { log: disk };
     this.transport = new SimPeerTransport(world, { host, thread: this.controlThread }, prng.fork(), (message) =>
@@ -133,7 +133,7 @@ export class Life implements PeerListener {
     );
     const { plane, controlOptions, controlParts } = world.mode.newPlane({
       host,
-      speaker,
+      nodeIdentity,
       disk,
       clock,
       thread: this.dataThread,
@@ -147,10 +147,10 @@ export class Life implements PeerListener {
       onDefect,
     });
     this.plane = plane;
-    this.service = this.newService(speaker.mode);
+    this.service = this.newService(nodeIdentity.mode);
     this.control = new ControlActor(
       {
-        speaker,
+        nodeIdentity,
         founders: options.founders,
         replaces: options.replaces,
         timings: parameters.timings,
@@ -240,7 +240,7 @@ export class Life implements PeerListener {
    * Drains and ends, as a node does on SIGTERM then: what is under way is answered, leadership handed over. Calls `onStopped` once,
    * unless the process ends before.
    */
-  stop(patienceMs: number, onStopped: () => void): void {
+  stop(maxWaitMs: number, onStopped: () => void): void {
     const { dataThread, controlThread } = this;
     controlThread.post(() => this.control.handOverLeadership());
     dataThread.post(() => {
@@ -250,7 +250,7 @@ export class Life implements PeerListener {
         // The last answers leave.
         dataThread.after(LAST_ANSWERS_MS, onStopped);
       };
-      const stopWaiting = dataThread.after(patienceMs, finish);
+      const stopWaiting = dataThread.after(maxWaitMs, finish);
       void this.plane.drain().then(() => dataThread.soon(finish));
     });
   }

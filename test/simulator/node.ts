@@ -80,7 +80,7 @@ export class SimNode {
     const founders = this.options.founders();
     this.currentLife = new Life(this.world, {
       host: this.host,
-      speaker: {
+      nodeIdentity: {
         nodeId: this.host as NodeId,
         raftId: 0,
         clusterId: '',
@@ -94,7 +94,7 @@ export class SimNode {
         clientAddress: this.clientAddress,
         httpAddress: '',
         ...locationOf(this.host, this.world.parameters),
-        ...this.world.mode.speaker(this.machine.addresses.dataListen),
+        ...this.world.mode.nodeIdentity(this.machine.addresses.dataListen),
       },
       founders,
       replaces: this.hasMoved,

@@ -50,7 +50,7 @@ export interface PeerWorld {
 /** One connection, to one life of the peer. */
 interface Session {
   readonly listener: PeerListener;
-  readonly speaker: NodeIdentity;
+  readonly nodeIdentity: NodeIdentity;
   breaking: boolean;
 }
 
@@ -96,7 +96,7 @@ export class SimPeerTransport implements PeerTransport {
     if (!this.self.thread.alive) return;
     const link = this.links.get(to);
     if (link?.session === undefined) return;
-    const { nodeId, raftId, incarnation } = link.session.speaker;
+    const { nodeId, raftId, incarnation } = link.session.nodeIdentity;
     const from = { nodeId, raftId, incarnation: incarnation as Incarnation };
     this.transmit(link, link.session, ({ handler, host }) => {
       this.world.onControl(host, message);
@@ -125,16 +125,16 @@ export class SimPeerTransport implements PeerTransport {
   }
 
   hello(controlAddress: string, timeoutMs: number): Promise<NodeIdentity> {
-    const speaker = this.speaker();
+    const nodeIdentity = this.nodeIdentity();
     return this.call(controlAddress, timeoutMs, ({ handler }) => {
-      handler.admitPeer(speaker);
-      return handler.speaker();
+      handler.admitPeer(nodeIdentity);
+      return handler.nodeIdentity();
     });
   }
 
   join(controlAddress: string, replaces: boolean, timeoutMs: number): Promise<JoinAnswer> {
-    const speaker = this.speaker();
-    return this.call(controlAddress, timeoutMs, ({ handler }) => handler.onJoinRequest(speaker, replaces));
+    const nodeIdentity = this.nodeIdentity();
+    return this.call(controlAddress, timeoutMs, ({ handler }) => handler.onJoinRequest(nodeIdentity, replaces));
   }
 
   async sendSnapshot(message: SnapshotMessage, pieces: AsyncIterable<Uint8Array>): Promise<void> {
@@ -143,13 +143,13 @@ export class SimPeerTransport implements PeerTransport {
     const port = this.world.peerPort(address);
     const { listener } = port;
     if (listener === undefined) throw new DcacheError('UNREACHABLE', `nobody listens at ${address}`);
-    const speaker = this.speaker();
+    const nodeIdentity = this.nodeIdentity();
     this.world.onSnapshotSent(this.self.host, message);
     await streamSnapshot({
       from: this.self,
       to: listener,
       handler: listener.handler,
-      speaker,
+      nodeIdentity,
       message,
       pieces,
       ask: (serve) =>
@@ -185,9 +185,9 @@ export class SimPeerTransport implements PeerTransport {
     return true;
   }
 
-  private speaker(): NodeIdentity {
+  private nodeIdentity(): NodeIdentity {
     if (this.handler === undefined) throw new Error('the transport is used before it serves');
-    return this.handler.speaker();
+    return this.handler.nodeIdentity();
   }
 
   private call<Answer>(
@@ -224,7 +224,7 @@ export class SimPeerTransport implements PeerTransport {
         throw new DcacheError('UNREACHABLE', `${controlAddress} has been started anew meanwhile`);
       }
       if (link.closed || !this.self.thread.alive) return;
-      const session = { listener, speaker: this.speaker(), breaking: false };
+      const session = { listener, nodeIdentity: this.nodeIdentity(), breaking: false };
       this.world.onLinked(this.self.host, listener);
       link.session = session;
       link.pauseMs = FIRST_PAUSE_MS;
@@ -251,7 +251,7 @@ export class SimPeerTransport implements PeerTransport {
   private receive(link: Link, session: Session, deliver: (listener: PeerListener) => void): void {
     const { handler } = session.listener;
     try {
-      handler.admitPeer(session.speaker);
+      handler.admitPeer(session.nodeIdentity);
     } catch (error) {
       if (!(error instanceof DcacheError)) throw error;
       this.breakSoon(link, session, error);

@@ -66,8 +66,8 @@ class WatchedStateMachine extends StateMachine {
 }
 
 /** Both keep the same promises: what fails on one alone is a defect of the store. */
-function newStore(kind: StoreKind, packer: ValuePacker, news: KeyEventBuffer): KvStore {
-  return kind === 'map' ? new MapStore() : new SegmentKvStore({ packer, news });
+function newStore(kind: StoreKind, packer: ValuePacker, keyEvents: KeyEventBuffer): KvStore {
+  return kind === 'map' ? new MapStore() : new SegmentKvStore({ packer, keyEvents });
 }
 
 /** Put together as in src/node/raft-plane.ts. */
@@ -91,8 +91,8 @@ export class RaftSimPlane implements SimPlane {
       stores: () => (store instanceof SegmentKvStore ? [store.segmentStore] : []),
     });
     this.compression = compression;
-    const news = new KeyEventBuffer(parts.watch);
-    const store = newStore(world.parameters.store, compression.packer, news);
+    const keyEvents = new KeyEventBuffer(parts.watch);
+    const store = newStore(world.parameters.store, compression.packer, keyEvents);
     this.stateMachine = new WatchedStateMachine(host, world.invariants, store);
     this.router = new Router({
       stateMachine: this.stateMachine,
@@ -105,7 +105,7 @@ export class RaftSimPlane implements SimPlane {
       logger: world.logger.child(`${host} router`),
       compression,
       scripts: scriptsOf(parts.watch),
-      news,
+      keyEvents,
       submit,
     });
     this.compression.start();
@@ -157,7 +157,7 @@ export class RaftMode implements SimMode {
     this.world = world;
   }
 
-  speaker(_dataAddress: string): ReturnType<SimMode['speaker']> {
+  nodeIdentity(_dataAddress: string): ReturnType<SimMode['nodeIdentity']> {
     return { mode: 'raft', dataAddress: '', k: 0, m: 0 };
   }
 

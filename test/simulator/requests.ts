@@ -69,7 +69,7 @@ export class RequestSender implements Forwarder {
     }
     // A lost packet shows as a broken connection, or as no answer at all.
     const breaks = network.losesCalls && this.prng.chance(1, 2);
-    const patienceMs = !breaks ? timeoutMs + GRACE_MS : Math.min(timeoutMs, network.noticeMs() + 200);
+    const maxWaitMs = !breaks ? timeoutMs + GRACE_MS : Math.min(timeoutMs, network.noticeMs() + 200);
     const answer = await call({
       network,
       from: this.self,
@@ -82,9 +82,9 @@ export class RequestSender implements Forwarder {
         const reply = await listener.execute(request, timeoutMs, forwarded);
         return { reply, listener, clusterId: listener.service.topology.current.clusterId };
       },
-      timeoutMs: patienceMs,
+      timeoutMs: maxWaitMs,
       onTimeout: () =>
-        patienceMs > timeoutMs
+        maxWaitMs > timeoutMs
           ? new DcacheError('DEADLINE_EXCEEDED', `${clientAddress} gave no answer within ${timeoutMs} ms`)
           : brokenError(clientAddress, request),
       onBroken: () => brokenError(clientAddress, request),

@@ -6,7 +6,14 @@ import type { Prng } from '../../src/base/prng.js';
 import { tryDictionary } from '../../src/compression/dictionary-trial.js';
 import type { SimThread } from './thread.js';
 
-const TIMINGS = { lookMs: 20, againMs: 40, renewMs: 80, changedMs: 30, leastStoredBytes: 100, sampleBytes: 20_000 };
+const TIMINGS = {
+  checkIntervalMs: 20,
+  againMs: 40,
+  renewMs: 80,
+  changedMs: 30,
+  minStoredBytes: 100,
+  sampleBytes: 20_000,
+};
 const MAX_TRIAL_MS = 40;
 
 /** @param isOver Whether trials have stopped returning, so that no further dictionaries are added. */
@@ -15,12 +22,12 @@ export function simCompression(thread: SimThread, prng: Prng, isOver = (): boole
     rules: { isOn: true, exceptPrefixes: [] },
     timings: TIMINGS,
     // So that others may come to lead in between, though stores are small.
-    looksAtOnce: prng.pick([2, 256]),
+    visitsPerStep: prng.pick([2, 256]),
     random: () => prng.below(1_000_000) / 1_000_000,
     tryDictionary: (job) =>
       new Promise((resolve) => {
         if (isOver()) return;
-        // As if what is cached had changed: each is better than the one before.
+        // Each dictionary is better than the previous one, as if the cached data had changed.
         const trial = { ...tryDictionary({ ...job, mostBytes: 2_000 }), share: 0.5, presentShare: 1 };
         thread.after(prng.between(1, MAX_TRIAL_MS), () => resolve(trial));
       }),

@@ -28,7 +28,7 @@ export type SimPlane = Pick<
 
 export interface PlaneDeps {
   readonly host: string;
-  readonly speaker: NodeIdentity;
+  readonly nodeIdentity: NodeIdentity;
   readonly disk: SimDisk;
   readonly clock: WallClock;
   readonly thread: SimThread;
@@ -54,7 +54,7 @@ export interface PlaneSetup {
 
 export interface SimMode {
   /** The part of a node's speaker that depends on the mode. @param dataAddress of its machine */
-  speaker(dataAddress: string): Pick<NodeIdentity, 'mode' | 'dataAddress' | 'k' | 'm'>;
+  nodeIdentity(dataAddress: string): Pick<NodeIdentity, 'mode' | 'dataAddress' | 'k' | 'm'>;
   readonly mishaps: readonly Mishap[];
   /** Kinds of faults that there are. */
   readonly faults: readonly FaultKind[];

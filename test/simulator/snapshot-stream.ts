@@ -13,7 +13,7 @@ export interface SnapshotStreamOptions {
   readonly from: Party;
   readonly to: Party;
   readonly handler: PeerHandler;
-  readonly speaker: NodeIdentity;
+  readonly nodeIdentity: NodeIdentity;
   readonly message: SnapshotMessage;
   readonly pieces: AsyncIterable<Uint8Array>;
   /** Has the receiver do something, and waits for it. Rejects with a DcacheError. */
@@ -21,11 +21,11 @@ export interface SnapshotStreamOptions {
 }
 
 export async function streamSnapshot(options: SnapshotStreamOptions): Promise<void> {
-  const { from, to, handler, speaker, message, pieces, ask } = options;
+  const { from, to, handler, nodeIdentity, message, pieces, ask } = options;
   const stream = new ReceivingEnd(handler);
   const forget = from.thread.whenEnded(() => to.thread.post(() => void stream.abort()));
   try {
-    await ask(() => stream.open(speaker, encodePeerMessage(message)));
+    await ask(() => stream.open(nodeIdentity, encodePeerMessage(message)));
     for await (const piece of pieces) await ask(() => stream.write(piece));
     await ask(() => stream.finish());
   } catch (error) {
@@ -46,8 +46,8 @@ class ReceivingEnd {
     this.handler = handler;
   }
 
-  async open(speaker: NodeIdentity, bytes: Uint8Array): Promise<void> {
-    this.handler.admitPeer(speaker);
+  async open(nodeIdentity: NodeIdentity, bytes: Uint8Array): Promise<void> {
+    this.handler.admitPeer(nodeIdentity);
     const message = decodePeerMessage(bytes);
     if (message.type !== 'snapshot') throw new DcacheError('INVALID_ARGUMENT', 'not a snapshot');
     const receiver = await this.handler.onSnapshotStream(message);

@@ -7,7 +7,7 @@ import type { Scheduler } from '../../src/actors/runtime/scheduler.js';
 import type { VirtualTime } from './virtual-time.js';
 
 /** How long the event loop takes from one turn to the next when it has nothing else to do. */
-const TURN_MS = 0.02;
+const SLICE_MS = 0.02;
 
 /** The monotonic clock of a machine, which its threads share. A machine that is paused as a whole takes its clock along. */
 export class MachineClock {
@@ -122,7 +122,7 @@ export class SimThread implements Scheduler {
   }
 
   nextIteration(task: () => void): void {
-    this.time.after(TURN_MS, () => this.post(task));
+    this.time.after(SLICE_MS, () => this.post(task));
   }
 
   whenGathered(task: () => void): void {
@@ -132,7 +132,7 @@ export class SimThread implements Scheduler {
   after(delayMs: number, task: () => void): () => void {
     let cancelled = false;
     // A timer never fires in the turn that sets it. What is left of a wait may be so little that time would stand still.
-    const cancel = this.time.after(Math.max(TURN_MS, delayMs / this.options.clockRate), () =>
+    const cancel = this.time.after(Math.max(SLICE_MS, delayMs / this.options.clockRate), () =>
       this.post(() => {
         if (!cancelled) task();
       }),

@@ -20,7 +20,7 @@ const COUNTER_EVERY = 3;
 const EXPIRING_KEYS = 3;
 /** Longer than the clocks of a run jump. */
 const DAY_MS = 24 * 60 * 60_000;
-const MOST_DAYS = 300;
+const MAX_DAYS = 300;
 const SHORT_LIFE_MS = 200;
 
 export class Workload {
@@ -86,7 +86,7 @@ export class Workload {
 
   private mortal(operation: Operation): Operation {
     if (!this.parameters.mortal) return operation;
-    return { ...operation, lifetime: { type: 'ttl', ttlMs: DAY_MS * this.prng.between(1, MOST_DAYS) } };
+    return { ...operation, lifetime: { type: 'ttl', ttlMs: DAY_MS * this.prng.between(1, MAX_DAYS) } };
   }
 
   /** Unlike any other value, so that a read tells which write it saw. */

@@ -1,6 +1,6 @@
 /** Wraps one child process of an integration test, with its output so far and its exit status. */
 import { spawn, type ChildProcess } from 'node:child_process';
-import { PATIENCE_MS, until } from './until.js';
+import { MAX_WAIT_MS, until } from './until.js';
 
 export interface Ended {
   /** Null when a signal ended it. */
@@ -115,7 +115,7 @@ export class Child {
   }
 
   /** Waits until `text` is in the output; fails at once when the process ends without it. */
-  async says(text: string, deadlineMs = PATIENCE_MS): Promise<void> {
+  async says(text: string, deadlineMs = MAX_WAIT_MS): Promise<void> {
     await until(
       `${this.name} says "${text}"`,
       () => {

@@ -37,13 +37,13 @@ export class FakeCache {
   /** Its own, where the topology does not say it. */
   clusterId = '';
   clusterVersion = NEWEST_CLUSTER_VERSION;
-  private readonly news: CountedNews;
+  private readonly keyEvents: CountedNews;
   private topology: Topology;
 
   constructor(execute: Execute, topology = raftTopology(), access?: Access) {
     this.topology = topology;
-    this.news = new CountedNews(() => this.topology);
-    this.news.maybePublish();
+    this.keyEvents = new CountedNews(() => this.topology);
+    this.keyEvents.maybePublish();
     const notServing = (): string | undefined => this.notServing;
     const clusterId = (): string => this.topology.clusterId || this.clusterId;
     const clusterVersion = (): number => this.clusterVersion;
@@ -57,16 +57,16 @@ export class FakeCache {
       },
       shortage: undefined,
     };
-    this.service = new RpcServer(plane, this.news, new MetricsRecorder(), access);
+    this.service = new RpcServer(plane, this.keyEvents, new MetricsRecorder(), access);
   }
 
   get sessions(): number {
-    return this.news.listening;
+    return this.keyEvents.listening;
   }
 
   setTopology(topology: Topology): void {
     this.topology = topology;
-    this.news.maybePublish();
+    this.keyEvents.maybePublish();
   }
 }
 

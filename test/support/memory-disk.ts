@@ -47,7 +47,7 @@ interface Chore {
 }
 
 /** Pieces of an image that are taken in one turn. */
-const PIECES_A_STEP = 3;
+const PIECES_PER_STEP = 3;
 
 /** For one process. */
 export class MemoryDisk implements ValueDisk {
@@ -98,7 +98,7 @@ export class MemoryDisk implements ValueDisk {
     return this.ask(group, () => {
       this.needRoom();
       if (this.hungImages.has(group) && !this.isAtOnce) return false;
-      for (let count = 0; count < PIECES_A_STEP; count++) {
+      for (let count = 0; count < PIECES_PER_STEP; count++) {
         const next = source.next();
         if (next.done === true) return this.unnamed.set(group, Buffer.concat(taken)).size > 0;
         taken.push(Uint8Array.from(next.value));

@@ -13,8 +13,7 @@ import type { Mode } from '../../src/base/ids.js';
 import { Child, type ChildOptions } from './child.js';
 import { requireBuild } from './dist.js';
 import { freePorts } from './free-ports.js';
-import { readManifest } from './manifest.js';
-import { PATIENCE_MS, until } from './until.js';
+import { MAX_WAIT_MS, until } from './until.js';
 
 export const DCACHE = join(import.meta.dirname, '../../bin/dcache');
 
@@ -186,7 +185,7 @@ export class ProcessCluster {
   until<T>(
     what: string,
     condition: () => Promise<T | false | undefined> | T | false | undefined,
-    deadlineMs = PATIENCE_MS,
+    deadlineMs = MAX_WAIT_MS,
   ): Promise<T> {
     const onFailure = (): string => this.children.map((child) => child.tail).join('\n');
     return until(what, condition, { deadlineMs, onFailure });

@@ -126,7 +126,7 @@ export class StagedStore {
       recordsNeeded: () => [],
       isAboutLost: () => false,
     };
-    const terms = { nowMs: store.timeMs, mostBytes: 1_024, takers: 0 };
+    const terms = { nowMs: store.timeMs, maxBytes: 1_024, takers: 0 };
     return {
       areTogether: () => true,
       skewOf: () => 0,

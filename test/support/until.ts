@@ -8,7 +8,7 @@ const MIN_POLL_MS = 50;
 const MAX_POLL_MS = 200;
 
 /** Far longer than anything takes that works, also on a machine with ten times as much to do as it can. */
-export const PATIENCE_MS = 300_000;
+export const MAX_WAIT_MS = 300_000;
 
 export interface UntilOptions {
   readonly deadlineMs?: number;
@@ -23,7 +23,7 @@ export interface UntilOptions {
 export async function until<T>(
   what: string,
   condition: () => Promise<T | false | undefined> | T | false | undefined,
-  { deadlineMs = PATIENCE_MS, onFailure }: UntilOptions = {},
+  { deadlineMs = MAX_WAIT_MS, onFailure }: UntilOptions = {},
 ): Promise<T> {
   const startedAt = performance.now();
   for (;;) {

@@ -1,7 +1,7 @@
 /** Waits for events in this process. These helpers use real time, even while a test has faked the timers. */
 import { LIMITS } from '../../src/base/limits.js';
 import { clearTimeout, nowMs, setTimeout } from '../../src/system/real-timers.js';
-import { PATIENCE_MS } from './until.js';
+import { MAX_WAIT_MS } from './until.js';
 
 const POLL_MS = 1;
 
@@ -10,7 +10,7 @@ export const LONG_TIMEOUT_MS = LIMITS.maxRequestTimeoutMs;
 
 /** Resolves once `condition` holds. The condition must stay true, because polling can miss a transient state. */
 export async function waitFor(what: string, condition: () => boolean): Promise<void> {
-  const deadlineMs = nowMs() + PATIENCE_MS;
+  const deadlineMs = nowMs() + MAX_WAIT_MS;
   while (!condition()) {
     if (nowMs() > deadlineMs) throw timedOut(what);
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));

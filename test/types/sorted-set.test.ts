@@ -70,8 +70,8 @@ test('whatever is done, members are in the order of their scores, and have these
         expect(set.count).toBe(plain.length);
         expect(encodedReply(finished(set.slice(0, set.count)))).toEqual(encodedReply(plain));
         for (const [place, scored] of plain.entries()) expect(set.rankOf(scored)).toBe(place);
-        expect(set.placeOfScore(limit, false)).toBe(plain.filter(({ score }) => score < limit).length);
-        expect(set.placeOfScore(limit, true)).toBe(plain.filter(({ score }) => score <= limit).length);
+        expect(set.rankOfScore(limit, false)).toBe(plain.filter(({ score }) => score < limit).length);
+        expect(set.rankOfScore(limit, true)).toBe(plain.filter(({ score }) => score <= limit).length);
         finished(set.remove(0, set.count));
       });
       expect(fields.fields.size).toBe(0);

@@ -38,7 +38,7 @@ export interface CompressionOptions {
   tryDictionary(job: TrialJob): Promise<Trial>;
   readonly timings?: DictionaryTimings;
   /** The number of records that recompression examines per step. */
-  readonly looksAtOnce?: number;
+  readonly visitsPerStep?: number;
 }
 
 export interface CompressionDeps {
@@ -48,7 +48,7 @@ export interface CompressionDeps {
   readonly logger: Logger;
   readonly metrics: Metrics;
   /** The largest value that fits in one record, and so is not stored in fragments. */
-  readonly mostBytes?: number;
+  readonly maxBytes?: number;
   readonly view: () => ClusterView | undefined;
   /** Returns the stores that this node may read. */
   readonly stores: () => readonly SegmentStore[];
@@ -62,13 +62,13 @@ export class Compression {
   private readonly maker: DictionaryMaker | undefined;
   /** Drives recompression in raft mode. */
   readonly repacking: LoggedRepacking;
-  private readonly looksAtOnce: number | undefined;
+  private readonly visitsPerStep: number | undefined;
 
-  constructor({ options, scheduler, logger, metrics, mostBytes, view, stores, submit }: CompressionDeps) {
+  constructor({ options, scheduler, logger, metrics, maxBytes, view, stores, submit }: CompressionDeps) {
     const { packer, keeper } = this;
     const rules = options?.rules ?? NO_COMPRESSION;
-    this.looksAtOnce = options?.looksAtOnce;
-    this.writes = new PackedWrites({ packer, rules, mostBytes: mostBytes ?? LIMITS.maxPackedBytes, metrics });
+    this.visitsPerStep = options?.visitsPerStep;
+    this.writes = new PackedWrites({ packer, rules, maxBytes: maxBytes ?? LIMITS.maxPackedBytes, metrics });
     const propose = (command: DictionaryCommand): void => {
       const proposals = [{ ticket: NO_TICKET, data: encodeDictionaryCommand(command) }];
       submit({ proposals, reads: [], applied: 0 }, () => undefined);
@@ -106,7 +106,7 @@ export class Compression {
 
   /** Creates the recompression state for a store of which this node has just become primary or leader. */
   newRepacking(): Repacking {
-    return new Repacking(this.packer, this.looksAtOnce);
+    return new Repacking(this.packer, this.visitsPerStep);
   }
 
   get droppedDictionaries(): number {

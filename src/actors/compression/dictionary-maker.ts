@@ -13,7 +13,7 @@ import type { Scheduler } from '../runtime/scheduler.js';
 
 export interface DictionaryTimings {
   /** The interval between checks for pending work. */
-  readonly lookMs: number;
+  readonly checkIntervalMs: number;
   /**
    * The delay until the next trial: `againMs` if the last dictionary was not useful, `renewMs` if a dictionary is in
    * use.
@@ -26,17 +26,17 @@ export interface DictionaryTimings {
    */
   readonly changedMs: number;
   /** The minimum of locally stored bytes at which compression is worth trying. */
-  readonly leastStoredBytes: number;
+  readonly minStoredBytes: number;
   /** The bytes of values sampled for one trial. */
   readonly sampleBytes: number;
 }
 
 export const DICTIONARY_TIMINGS: DictionaryTimings = {
-  lookMs: 2_000,
+  checkIntervalMs: 2_000,
   againMs: 600_000,
   renewMs: 3_600_000,
   changedMs: 15_000,
-  leastStoredBytes: 1024 * 1024,
+  minStoredBytes: 1024 * 1024,
   sampleBytes: 4 * 1024 * 1024,
 };
 
@@ -86,9 +86,9 @@ export class DictionaryMaker {
 
   start(): void {
     const { scheduler, timings } = this.deps;
-    this.cancel = scheduler.after(timings.lookMs, () => {
+    this.cancel = scheduler.after(timings.checkIntervalMs, () => {
       if (this.stopped) return;
-      this.look();
+      this.check();
       this.start();
     });
   }
@@ -98,7 +98,7 @@ export class DictionaryMaker {
     this.cancel();
   }
 
-  private look(): void {
+  private check(): void {
     const { isOn, scheduler, timings, stores, leads } = this.deps;
     if (this.isTrying || !leads()) return;
     const { open, list } = this.deps.dictionaries();
@@ -111,7 +111,7 @@ export class DictionaryMaker {
     const sampled = stores();
     const tables = sampled.map(({ partition }) => partition.table);
     const storedBytes = tables.reduce((sum, { liveBytes }) => sum + liveBytes, 0);
-    if (storedBytes < timings.leastStoredBytes) return;
+    if (storedBytes < timings.minStoredBytes) return;
     const opened = tables.reduce((sum, table) => sum + table.opened, 0);
     const inUse = tables.reduce((sum, table) => sum + table.count, 0);
     // The first segments of a store are small, so their number alone would hide its growth.

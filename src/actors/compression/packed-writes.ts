@@ -28,7 +28,7 @@ export interface PackedWritesDeps {
   readonly packer: ValuePacker;
   readonly rules: CompressionRules;
   /** The largest value that fits in one record. */
-  readonly mostBytes: number;
+  readonly maxBytes: number;
   readonly metrics: Metrics;
 }
 
@@ -64,10 +64,10 @@ export class PackedWrites {
 
   /** Returns the compressed value, or undefined if the value is to be stored unchanged. */
   pack(key: Uint8Array, value: Uint8Array): Uint8Array | undefined {
-    const { packer, rules, mostBytes } = this.deps;
+    const { packer, rules, maxBytes } = this.deps;
     if (!rules.isOn || packer.number === 0 || this.isExcepted(key)) return undefined;
     const startMs = performance.now();
-    const packed = packer.pack(value, mostBytes);
+    const packed = packer.pack(value, maxBytes);
     const ms = performance.now() - startMs;
     this.ms += ms;
     this.seconds.add(ms / 1000);

@@ -19,7 +19,7 @@ const TICKS_BETWEEN_QUESTIONS = 5;
  * The ticks for which a rise of the version is awaited. It may never come: a member that has not been seen may be down,
  * and the leader may not have seen what this node has.
  */
-const PATIENCE_TICKS: Readonly<Record<VersionOutlook, number>> = { settled: 0, unclear: 40, rising: 200 };
+const MAX_WAIT_TICKS: Readonly<Record<VersionOutlook, number>> = { settled: 0, unclear: 40, rising: 200 };
 
 export interface CatchUpDeps {
   readonly raft: Pick<RaftStateMachine, 'readIndex'>;
@@ -84,7 +84,7 @@ export class CatchUp {
   private maybePublish(): void {
     const { current } = this.deps.users;
     if (!this.hasAppliedNeeded || current === this.published) return;
-    if (this.published === undefined && this.waitedTicks < PATIENCE_TICKS[this.deps.versionOutlook()]) return;
+    if (this.published === undefined && this.waitedTicks < MAX_WAIT_TICKS[this.deps.versionOutlook()]) return;
     this.published = current;
     this.deps.emit(current);
   }

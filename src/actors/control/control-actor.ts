@@ -72,7 +72,7 @@ export class ControlActor implements PeerHandler {
     this.context = context;
     this.outbox = new EventOutbox(deps.scheduler, (event) => context.emit(event));
     this.prng = new Prng(options.seed);
-    this.identity = new ClusterIdentity(deps.log, options.speaker, () => this.state.members.version);
+    this.identity = new ClusterIdentity(deps.log, options.nodeIdentity, () => this.state.members.version);
     this.mainWatchdog = new MainWatchdog(deps.mainLiveness, options.timings.hangMs, (hangs) => this.onMainHangs(hangs));
     const { log, logActivity, files, logger } = deps;
     if (logActivity !== undefined && options.ecc !== undefined) {
@@ -102,11 +102,12 @@ export class ControlActor implements PeerHandler {
       emit: (view) => this.outbox.emit({ type: 'view', view }),
     });
     this.knownPeers = new KnownPeers({
-      self: options.speaker,
+      self: options.nodeIdentity,
       founders: options.founders,
       transport: deps.transport,
-      onFound: (speaker) => {
-        if (speaker.clusterId !== '' && speaker.clusterId === this.identity.clusterId) this.getToKnow(speaker);
+      onFound: (nodeIdentity) => {
+        if (nodeIdentity.clusterId !== '' && nodeIdentity.clusterId === this.identity.clusterId)
+          this.getToKnow(nodeIdentity);
       },
       onFailure: (error) => this.context.fail(error),
     });
@@ -140,18 +141,18 @@ export class ControlActor implements PeerHandler {
       return;
     }
     this.founding = new Founding({
-      speaker: () => this.identity.speaker(),
+      nodeIdentity: () => this.identity.nodeIdentity(),
       founders: this.options.founders,
       replaces: this.options.replaces ?? false,
       transport: this.deps.transport,
       scheduler: this.deps.scheduler,
       prng: this.prng.fork(),
-      onPlace: (place) => {
+      onEnrollment: (enrollment) => {
         this.founding = undefined;
-        this.identity.takePlace(place);
+        this.identity.takePlace(enrollment);
         this.deps.logger.info(
-          { raftId: place.raftId },
-          place.type === 'found' ? 'bootstrapping a new cluster' : 'joined the cluster',
+          { raftId: enrollment.raftId },
+          enrollment.type === 'found' ? 'bootstrapping a new cluster' : 'joined the cluster',
         );
         this.participate();
       },
@@ -170,7 +171,7 @@ export class ControlActor implements PeerHandler {
    * reported lazily, because it matters only once an entry is committed there.
    */
   submit(requests: ControlRequests): void {
-    const { incarnation } = this.options.speaker;
+    const { incarnation } = this.options.nodeIdentity;
     for (const event of this.participant?.ask(requests) ?? askRaft(requests, undefined, incarnation)) {
       if (event.type === 'proposed') this.outbox.emitLater(event);
       else this.outbox.emit(event);
@@ -296,21 +297,21 @@ export class ControlActor implements PeerHandler {
 
   // ------------------------------------------------------------------ PeerHandler
 
-  speaker(): NodeIdentity {
-    return this.identity.speaker();
+  nodeIdentity(): NodeIdentity {
+    return this.identity.nodeIdentity();
   }
 
-  admitPeer(speaker: NodeIdentity): void {
-    this.gate.admit(this.identity.speaker(), speaker);
-    this.getToKnow(speaker);
+  admitPeer(nodeIdentity: NodeIdentity): void {
+    this.gate.admit(this.identity.nodeIdentity(), nodeIdentity);
+    this.getToKnow(nodeIdentity);
   }
 
   /** Records a peer's identity. Throws NODE_ID_IN_USE if the peer is a duplicate of a running node. */
-  private getToKnow(speaker: NodeIdentity): void {
+  private getToKnow(nodeIdentity: NodeIdentity): void {
     // A node that is not a member yet has no member list to consult.
     if (this.participant === undefined || this.disposed) return;
-    this.participant.onPeerIdentity(speaker);
-    if (this.peers.onPeerIdentity(speaker)) this.onMembersChanged();
+    this.participant.onPeerIdentity(nodeIdentity);
+    if (this.peers.onPeerIdentity(nodeIdentity)) this.onMembersChanged();
   }
 
   onPeerMessages(messages: readonly PeerMessage[]): void {
@@ -326,13 +327,13 @@ export class ControlActor implements PeerHandler {
     return this.traffic.receive(message);
   }
 
-  async onJoinRequest(speaker: NodeIdentity, replaces: boolean): Promise<JoinAnswer> {
-    this.admitPeer(speaker);
+  async onJoinRequest(nodeIdentity: NodeIdentity, replaces: boolean): Promise<JoinAnswer> {
+    this.admitPeer(nodeIdentity);
     if (this.participant?.isLeader !== true) {
       const leader = this.state.members.byRaftId(this.participant?.leader ?? 0);
       return { type: 'ask-leader', controlAddress: leader?.controlAddress };
     }
-    return this.joinRequests.ask(speaker, replaces);
+    return this.joinRequests.ask(nodeIdentity, replaces);
   }
 
   onPeerConnected(): void {
@@ -418,7 +419,7 @@ export class ControlActor implements PeerHandler {
 
   private emitView(): void {
     const { participant } = this;
-    this.viewPublisher.tell(participant?.status(), participant?.peerReports, this.founding);
+    this.viewPublisher.publish(participant?.status(), participant?.peerReports, this.founding);
     this.pollDiscovery();
   }
 
@@ -433,11 +434,11 @@ export class ControlActor implements PeerHandler {
 }
 
 /** The maximum delay of events that are not urgent. */
-export const PATIENCE_MS = 20;
+export const MAX_WAIT_MS = 20;
 
 /**
  * Queues events for the main thread, in order. A cross-thread message and the wake-up that it causes cost more than
- * handling most events. Non-urgent events therefore go out with the next urgent one, or after PATIENCE_MS at the
+ * handling most events. Non-urgent events therefore go out with the next urgent one, or after MAX_WAIT_MS at the
  * latest.
  */
 export class EventOutbox {
@@ -474,6 +475,6 @@ export class EventOutbox {
   }
 
   private flushLater(): void {
-    this.cancelTimer ??= this.scheduler.after(PATIENCE_MS, () => this.flush());
+    this.cancelTimer ??= this.scheduler.after(MAX_WAIT_MS, () => this.flush());
   }
 }

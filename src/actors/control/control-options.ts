@@ -67,7 +67,7 @@ export interface EccOptions {
 /** The settings of the control actor, as plain data. */
 export interface ControlOptions {
   /** This node's addresses and names. The raft id and cluster id are filled in from the log. */
-  readonly speaker: NodeIdentity;
+  readonly nodeIdentity: NodeIdentity;
   /** The founding members. */
   readonly founders: readonly Founder[];
   /** Whether this node replaces the member of the same name even though its address differs. Defaults to false. */

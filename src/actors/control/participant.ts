@@ -97,7 +97,7 @@ export class Participant {
     const { raft } = this;
     const { members, users } = state;
     this.userAdmin = new UserAdmin({ raft, members, users, scheduler });
-    const { incarnation } = options.speaker;
+    const { incarnation } = options.nodeIdentity;
     const emit = (published: Users): void => {
       // The main thread must have the version and the settings when it learns that it has caught up.
       deps.emitView();
@@ -105,11 +105,11 @@ export class Participant {
     };
     const versionOutlook = (): VersionOutlook => this.membership.versionOutlook;
     this.catchUp = new CatchUp({ raft, users, versionOutlook, incarnation, emit }, raft.status().applied);
-    const speaker = identity.speaker();
-    this.membership.onPeerIdentity(speaker);
+    const nodeIdentity = identity.nodeIdentity();
+    this.membership.onPeerIdentity(nodeIdentity);
     const { ecc } = options;
     const { tickMs, heartbeatTicks, electionTicks } = options.timings;
-    const { raftId, nodeId } = speaker;
+    const { raftId, nodeId } = nodeIdentity;
     this.discovery = new DiscoveryDriver({
       options: { raftId, nodeId, followsLeader: ecc === undefined, heartbeatTicks, electionTicks },
       raft,
@@ -119,7 +119,7 @@ export class Participant {
     });
     const raftHeartbeatMs = tickMs * heartbeatTicks;
     const workers = (): WorkerLocations => this.membership.workerLocations;
-    if (ecc !== undefined) this.ecc = new EccControl({ ...deps, ecc, speaker, raft, raftHeartbeatMs, workers });
+    if (ecc !== undefined) this.ecc = new EccControl({ ...deps, ecc, nodeIdentity, raft, raftHeartbeatMs, workers });
   }
 
   stop(): void {
@@ -145,7 +145,7 @@ export class Participant {
 
   /** Submits the proposals and reads of one event-loop iteration. Returns the results that are known immediately. */
   ask(requests: ControlRequests): readonly ControlEvent[] {
-    return askRaft(requests, this.raft, this.deps.options.speaker.incarnation);
+    return askRaft(requests, this.raft, this.deps.options.nodeIdentity.incarnation);
   }
 
   /** The main thread has applied everything up to `index`. */
@@ -195,8 +195,8 @@ export class Participant {
     this.ecc?.endHeartbeats();
   }
 
-  onPeerIdentity(speaker: NodeIdentity): void {
-    this.membership.onPeerIdentity(speaker);
+  onPeerIdentity(nodeIdentity: NodeIdentity): void {
+    this.membership.onPeerIdentity(nodeIdentity);
   }
 
   onPeerUnreachable(raftId: number): void {
@@ -244,8 +244,8 @@ export class Participant {
     const active = others.filter(({ recentlyActive }) => recentlyActive);
     // The core resets its record of active peers at each election timeout, until their next responses.
     const voters = active.length > 0 ? active : others.filter(({ id }) => this.deps.transport.connected().has(id));
-    const most = Math.max(...voters.map(({ match }) => match));
-    const best = voters.filter(({ match }) => match === most);
+    const max = Math.max(...voters.map(({ match }) => match));
+    const best = voters.filter(({ match }) => match === max);
     if (best.length === 0) return false;
     // The choice is random, because two nodes that are both being removed would otherwise keep choosing each other.
     const { id } = this.deps.prng.pick(best);
@@ -266,7 +266,7 @@ export class Participant {
         prng: prng.fork(),
         electionTicks: timings.electionTicks,
         heartbeatTicks: timings.heartbeatTicks,
-        maxPatience: MAX_TIMEOUT_FACTOR,
+        maxTimeoutFactor: MAX_TIMEOUT_FACTOR,
         preVote: true,
         checkQuorum: true,
         stepDownOnRemoval: true,
@@ -319,7 +319,7 @@ export class Participant {
    */
   private proposeFounding(): void {
     const { options, identity, newClusterId } = this.deps;
-    const members = foundersAsMembers(options.founders, options.speaker);
+    const members = foundersAsMembers(options.founders, options.nodeIdentity);
     this.raft.propose(identity.foundingEntry(newClusterId(), members));
   }
 
@@ -338,7 +338,7 @@ export class Participant {
   }
 
   private onReadState(state: ReadState): void {
-    const ticket = ticketOfReadContext(state.context, this.deps.options.speaker.incarnation);
+    const ticket = ticketOfReadContext(state.context, this.deps.options.nodeIdentity.incarnation);
     if (ticket !== undefined) {
       this.awaitedIndex = Math.max(this.awaitedIndex, state.index);
       this.deps.emit({ type: 'read-ready', ticket, index: state.index });

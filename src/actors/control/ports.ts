@@ -73,9 +73,9 @@ export interface SnapshotReceiver {
 /** The control actor's interface to the transport. */
 export interface PeerHandler {
   /** Returns the identity that this node presents to peers. */
-  speaker(): NodeIdentity;
-  /** Throws a DcacheError with the reason if `speaker` is refused. Called before the first message of each stream. */
-  admitPeer(speaker: NodeIdentity): void;
+  nodeIdentity(): NodeIdentity;
+  /** Throws a DcacheError with the reason if `nodeIdentity` is refused. Called before the first message of each stream. */
+  admitPeer(nodeIdentity: NodeIdentity): void;
   onPeerMessages(messages: readonly PeerMessage[]): void;
   onControl(from: ControlSender, message: ControlMessage): void;
   /**
@@ -85,7 +85,7 @@ export interface PeerHandler {
    */
   onSnapshotStream(message: SnapshotMessage): Promise<SnapshotReceiver>;
   /** @param replaces Whether the node replaces the member of the same name even if that member had another address. */
-  onJoinRequest(speaker: NodeIdentity, replaces: boolean): Promise<JoinAnswer>;
+  onJoinRequest(nodeIdentity: NodeIdentity, replaces: boolean): Promise<JoinAnswer>;
   onPeerConnected(): void;
   /** The connection to a peer has broken. */
   onPeerUnreachable(raftId: number): void;

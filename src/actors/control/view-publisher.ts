@@ -1,5 +1,5 @@
 /**
- * Publishes the ClusterView to the main thread whenever it changes. Callers invoke `tell` when something may have
+ * Publishes the ClusterView to the main thread whenever it changes. Callers invoke `publish` when something may have
  * changed, and the view's inputs are read at that point.
  */
 import { isAdditionalWorker } from '../../cluster/membership/machines.js';
@@ -41,10 +41,10 @@ export class ViewPublisher {
    * @param peerReports Undefined until the node is enrolled.
    * @param founding Set while the node is founding or joining a cluster.
    */
-  tell(status: NodeStatus | undefined, peerReports: PeerReports | undefined, founding: Founding | undefined): void {
+  publish(status: NodeStatus | undefined, peerReports: PeerReports | undefined, founding: Founding | undefined): void {
     const { identity, state, founders, ecc } = this.deps;
     const view = buildView({
-      speaker: identity.speaker(),
+      nodeIdentity: identity.nodeIdentity(),
       softState: status?.softState ?? NO_ROLE,
       term: status?.hardState.term ?? 0,
       confState: state.confState,
@@ -62,7 +62,7 @@ export class ViewPublisher {
 }
 
 interface ViewDeps {
-  readonly speaker: NodeIdentity;
+  readonly nodeIdentity: NodeIdentity;
   readonly softState: SoftState;
   readonly term: number;
   readonly confState: ConfState;
@@ -79,10 +79,10 @@ interface ViewDeps {
 
 /** Assembles the control actor's state into the ClusterView for the main thread. */
 export function buildView(deps: ViewDeps): ClusterView {
-  const { speaker, softState, confState, members, founding } = deps;
+  const { nodeIdentity, softState, confState, members, founding } = deps;
   const common = {
-    nodeId: speaker.nodeId,
-    raftId: speaker.raftId,
+    nodeId: nodeIdentity.nodeId,
+    raftId: nodeIdentity.raftId,
     clusterId: members.clusterId,
     role: roleOf(deps),
     term: deps.term,
@@ -125,9 +125,9 @@ function scarcest(deps: ViewDeps): Presence {
 
 /** @param raftIds A node that has lost its disk may appear under two ids, one of which is up. */
 function presenceOf(raftIds: readonly number[], needed: number, deps: ViewDeps): Presence {
-  const { speaker, connected, members, founders } = deps;
+  const { nodeIdentity, connected, members, founders } = deps;
   const nameOf = (raftId: number): string => members.byRaftId(raftId)?.nodeId ?? founderName(founders, raftId);
-  const isUp = (raftId: number): boolean => raftId === speaker.raftId || connected.has(raftId);
+  const isUp = (raftId: number): boolean => raftId === nodeIdentity.raftId || connected.has(raftId);
   const names = new Set(raftIds.map(nameOf));
   const present = new Set(raftIds.filter(isUp).map(nameOf));
   return { size: names.size, needed, up: present.size, missing: [...names].filter((name) => !present.has(name)) };
@@ -138,11 +138,12 @@ function neededOf(voters: number, ecc: EccOptions | undefined): number {
   return Math.max(majorityOf(voters), ecc?.k ?? 0);
 }
 
-function roleOf({ speaker, softState, confState, founding, members }: ViewDeps): NodeRole {
+function roleOf({ nodeIdentity, softState, confState, founding, members }: ViewDeps): NodeRole {
   if (founding !== undefined) return founding.joining ? 'joining' : 'starting';
-  const { raftId } = speaker;
+  const { raftId } = nodeIdentity;
   if (confState.voters.includes(raftId) || confState.votersOutgoing.includes(raftId)) return softState.role;
-  if (confState.learners.includes(raftId)) return isAdditionalWorker(speaker.nodeId, speaker) ? 'worker' : 'learner';
+  if (confState.learners.includes(raftId))
+    return isAdditionalWorker(nodeIdentity.nodeId, nodeIdentity) ? 'worker' : 'learner';
   // A Raft id below `nextRaftId` has been assigned, so a node that is not in the configuration was removed.
   return raftId < members.nextRaftId ? 'removed' : 'joining';
 }

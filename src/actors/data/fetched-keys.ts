@@ -30,9 +30,9 @@ export const MISSING_KEY: ReadReply = {
 export const NOT_FETCHED = rejected('OVERLOADED', 'the value has not been fetched yet');
 /** A collection of this size is fetched whole at its first miss. The size doubles with each further round trip. */
 const FIRST_WHOLE_BYTES = 4 * 1024;
-const MOST_WHOLE_BYTES = LIMITS.maxTransactionBytes;
+const MAX_WHOLE_BYTES = LIMITS.maxTransactionBytes;
 /** A range of a larger collection takes three round trips and runs for each branch, so a long one counts as too large. */
-const MOST_ROUND_TRIPS = 128;
+const MAX_ROUND_TRIPS = 128;
 /** Pages are fetched unasked only if they are this small on average. */
 const SMALL_PAGE_BYTES = 1024;
 
@@ -88,9 +88,9 @@ export class FetchedKey {
     const { key, wantedFields, wantedReads } = this;
     const { of, valueBytes } = this.snapshot;
     const reads = [...(wantedReads?.values() ?? [])];
-    if (this.roundTrips === MOST_ROUND_TRIPS) throw tooLarge('read');
+    if (this.roundTrips === MAX_ROUND_TRIPS) throw tooLarge('read');
     if (of !== undefined && wantedFields !== undefined && !reads.some(isWholeRead)) {
-      const isSmall = valueBytes <= Math.min(MOST_WHOLE_BYTES, FIRST_WHOLE_BYTES * 2 ** this.roundTrips++);
+      const isSmall = valueBytes <= Math.min(MAX_WHOLE_BYTES, FIRST_WHOLE_BYTES * 2 ** this.roundTrips++);
       const names = Array.from(wantedFields, ([, name]) => name);
       if (programs > 1 && !isSmall) names.push(...this.pagesNear(wantedFields, programs).map(fromLatin1));
       reads.push(isSmall ? wholeRead(key, of) : { type: 'get', key, hash: { type: 'fields', names, of } });

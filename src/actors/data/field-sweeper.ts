@@ -9,9 +9,9 @@ import { isTemporary } from '../../service/whole-collections.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 import type { DataPlane } from './data-plane.js';
 
-const MOST_IN_FLIGHT = 32;
+const MAX_IN_FLIGHT = 32;
 /** A hash that finds the queue full is reported again later. */
-const MOST_QUEUED_BYTES = 1024 * 1024;
+const MAX_QUEUED_BYTES = 1024 * 1024;
 const KEY_OVERHEAD_BYTES = 64;
 
 export interface FieldSweeperDeps {
@@ -36,7 +36,7 @@ export class FieldSweeper {
   onDue(key: Uint8Array): void {
     const name = toLatin1(key);
     // Any other write to a copy in progress would abort it.
-    if (isTemporary(name) || this.queued.has(name) || this.queuedBytes > MOST_QUEUED_BYTES) return;
+    if (isTemporary(name) || this.queued.has(name) || this.queuedBytes > MAX_QUEUED_BYTES) return;
     this.queued.add(name);
     this.queuedBytes += name.length + KEY_OVERHEAD_BYTES;
     this.schedule();
@@ -47,7 +47,7 @@ export class FieldSweeper {
     this.isScheduled = true;
     this.deps.scheduler.nextIteration(() => {
       // Steps that complete synchronously must not keep the loop running.
-      let free = MOST_IN_FLIGHT - this.inFlight;
+      let free = MAX_IN_FLIGHT - this.inFlight;
       this.isScheduled = false;
       for (const name of this.queued) {
         if (free-- === 0) return;

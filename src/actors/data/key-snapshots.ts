@@ -53,8 +53,8 @@ export interface SnapshotReader {
 export interface SnapshotTerms {
   readonly nowMs: number;
   /** The size of the largest string to include, or 0 to include no content at all. */
-  readonly mostBytes: number;
-  /** A key with a shorter TTL is included whatever `mostBytes` is, unless it is large (I54 c). */
+  readonly maxBytes: number;
+  /** A key with a shorter TTL is included whatever `maxBytes` is, unless it is large (I54 c). */
   readonly horizonMs?: number | undefined;
   readonly takers: number;
   readonly reservedMs?: number | undefined;
@@ -64,18 +64,18 @@ export interface SnapshotTerms {
 export function snapshotOf(
   decisions: SnapshotReader,
   key: Uint8Array,
-  { nowMs, mostBytes, horizonMs = 0, takers, reservedMs }: SnapshotTerms,
+  { nowMs, maxBytes, horizonMs = 0, takers, reservedMs }: SnapshotTerms,
 ): KeySnapshot | undefined {
   const found = decisions.read({ type: 'inspect', key, opens: true }, nowMs);
   if (found.type !== 'inspect' || !found.found) return undefined;
   const { version, expiresAtMs, valueBytes, of, fieldCount = 0, reader } = found;
   const read = wholeRead(key, of);
   const isCopied = (found.ttlMs ?? Infinity) < horizonMs && valueBytes <= LIMITS.largeValueBytes;
-  const isSmall = isCopied || valueBytes <= (of === undefined ? mostBytes : Math.min(mostBytes, SMALL_BYTES));
+  const isSmall = isCopied || valueBytes <= (of === undefined ? maxBytes : Math.min(maxBytes, SMALL_BYTES));
   const isLocal = isSmall && decisions.recordsNeeded(read).length === 0 && !decisions.isAboutLost(read);
   const whole = isLocal ? decisions.read(read, nowMs) : undefined;
   const value = whole?.type === 'get' ? whole.value : null;
-  const hasTree = !isSmall && mostBytes > 0 && reader !== undefined && of !== 'hash' && of !== 'set';
+  const hasTree = !isSmall && maxBytes > 0 && reader !== undefined && of !== 'hash' && of !== 'set';
   const content = value ?? (hasTree ? encodeFields(endPagesOf(reader, of, valueBytes)) : EMPTY_BYTES);
   return { version, expiresAtMs, valueBytes, of, fieldCount, takers, reservedMs, content, isWhole: value !== null };
 }
@@ -84,13 +84,13 @@ export function snapshotOf(
 export function trySnapshotOfString(
   store: SegmentStore,
   key: Uint8Array,
-  mostBytes: number,
+  maxBytes: number,
   takers: number,
 ): KeySnapshot | undefined {
   if (store.glance(key) !== 'hit') return undefined;
   const { entry } = store;
   const { version, valueBytes, tag } = entry;
-  if (valueBytes > mostBytes) return undefined;
+  if (valueBytes > maxBytes) return undefined;
   const expiresAtMs = wallExpiry(entry.expiresAtMs || Infinity, store.clockOffsetMs);
   const content = entry.copyOfValue(SLAB);
   store.touchTag(tag);
@@ -112,7 +112,7 @@ function endPagesOf(reader: FieldReader, of: Collection | undefined, valueBytes:
     tree.at(tree.count - 1);
     // The consumers of a list of ids share an attempt, and together often reach the next page.
     if (of === 'list' && valueBytes < tree.count * SMALL_ELEMENT_BYTES)
-      for (const place of [NEARBY_ELEMENTS, tree.count - 1 - NEARBY_ELEMENTS]) tree.at(place);
+      for (const rank of [NEARBY_ELEMENTS, tree.count - 1 - NEARBY_ELEMENTS]) tree.at(rank);
   } catch (error) {
     // A page is not local or is damaged. A command that needs it asks for it, which rebuilds it or reports the damage.
     if (!(error instanceof DcacheError || error instanceof MalformedBytes)) throw error;

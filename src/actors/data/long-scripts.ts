@@ -27,11 +27,11 @@ interface InProgress {
 
 /** Returns the error if a script makes more changes than ecc mode allows, and otherwise undefined. */
 export function tooManyChanges(count: number): DcacheError | undefined {
-  const most = LIMITS.maxEccScriptChanges;
-  if (count <= most) return undefined;
+  const max = LIMITS.maxEccScriptChanges;
+  if (count <= max) return undefined;
   return new DcacheError(
     'INVALID_ARGUMENT',
-    `the script makes ${count} changes, and ecc mode allows at most ${most}: split it into smaller calls`,
+    `the script makes ${count} changes, and ecc mode allows at most ${max}: split it into smaller calls`,
   );
 }
 

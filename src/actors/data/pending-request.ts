@@ -24,7 +24,7 @@ export interface Counting {
 }
 
 /** The set of in-flight requests that a request belongs to. */
-export interface Among {
+export interface RequestSet {
   onSettled(pending: PendingRequest): void;
   onForwardFailed(pending: PendingRequest, failure: DcacheError): void;
 }
@@ -48,9 +48,9 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   pauseMs = 0;
 
   // The fields of the router.
-  among: Among | undefined;
+  owner: RequestSet | undefined;
   /** The index in the set of in-flight requests, or -1 if it is in none. */
-  place = -1;
+  index = -1;
   /** The bytes that it counts for in that set. */
   bytes = 0;
   /** Whether another node forwarded it, in which case it is not forwarded again. */
@@ -83,14 +83,14 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   done(reply: KvReply): void {
     if (this.settled) return releaseReply(reply);
     this.settled = true;
-    this.among?.onSettled(this);
-    this.tell(reply);
+    this.owner?.onSettled(this);
+    this.deliver(reply);
   }
 
   failed(error: DcacheError): void {
     if (this.settled) return;
     this.settled = true;
-    this.among?.onSettled(this);
+    this.owner?.onSettled(this);
     this.replyWithFailure(error);
   }
 
@@ -120,21 +120,21 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
 
   /** Receives a failure from the same sources as `onReply`. */
   onFailure(failure: DcacheError): void {
-    if (this.among === undefined) this.failed(failure);
-    else if (!this.settled) this.among.onForwardFailed(this, failure);
+    if (this.owner === undefined) this.failed(failure);
+    else if (!this.settled) this.owner.onForwardFailed(this, failure);
   }
 
   /** For a request that was settled without an outcome, returns the caller for the request that replaces it. */
   sequel(): Caller {
     return {
-      onReply: (reply) => this.tell(reply),
+      onReply: (reply) => this.deliver(reply),
       onFailure: (error) => this.replyWithFailure(error),
       onPlaced: () => this.onPlaced(),
       extendDeadline: (nowMs) => this.extendDeadline(nowMs),
     };
   }
 
-  private tell(reply: KvReply): void {
+  private deliver(reply: KvReply): void {
     if (reply.type === 'rejected') return this.replyWithFailure(new DcacheError(reply.code, reply.message));
     this.counting?.onReply(this, reply);
     this.answered(reply);
@@ -184,7 +184,7 @@ export function pendingOf<Request extends KvRequest>(
   request: Request,
   caller: Caller<KvAnswer>,
 ): PendingRequest<Request> {
-  const isFresh = caller instanceof PendingRequest && caller.among === undefined;
+  const isFresh = caller instanceof PendingRequest && caller.owner === undefined;
   const pending = (isFresh ? caller : new Relayed(caller)) as PendingRequest<Request>;
   pending.request = request;
   return pending;
@@ -203,7 +203,7 @@ export interface PendingRequestsDeps {
  * The client requests in flight on this node. They are bounded in number and bytes, and each is settled exactly once,
  * by its deadline at the latest.
  */
-export class PendingRequests implements Among {
+export class PendingRequests implements RequestSet {
   private readonly scheduler: Scheduler;
   private readonly open = new IndexedSet<PendingRequest>();
   private openBytes = 0;
@@ -256,7 +256,7 @@ export class PendingRequests implements Among {
       return undefined;
     }
     const pending = pendingOf(request, caller);
-    pending.among = this;
+    pending.owner = this;
     pending.bytes = bytes;
     pending.forwarded = forwarded;
     pending.timeoutMs = timeoutMs;
@@ -273,7 +273,7 @@ export class PendingRequests implements Among {
     const { request, bytes, forwarded, timeoutMs, deadlineMs } = pending;
     pending.settled = true;
     this.open.delete(pending);
-    const terms = { among: this, bytes, forwarded, timeoutMs, deadlineMs };
+    const terms = { owner: this, bytes, forwarded, timeoutMs, deadlineMs };
     const renewed = Object.assign(pendingOf(request, pending.sequel()), terms);
     this.open.add(renewed);
     return renewed;

@@ -9,7 +9,7 @@ export interface PieceSizes extends StepSizes {
 export const PIECE_SIZES: PieceSizes = {
   largeValueBytes: LIMITS.largeValueBytes,
   pieceBytes: LIMITS.valuePieceBytes,
-  maxInFlightBytes: LIMITS.maxPieceBytesUnderWay,
+  maxInFlightBytes: LIMITS.maxPieceBytesInFlight,
   stepItems: 256,
   stepBytes: 128 * 1024,
 };

@@ -18,15 +18,15 @@ export const LONGEST_PAUSE_MS = 100;
  * How long a request waits while too few nodes are up. A briefly unreachable node is back by then, and a node that is
  * down takes longer than any client waits for a cache.
  */
-export const SHORTAGE_PATIENCE_MS = 1_000;
+export const SHORTAGE_RETRY_MS = 1_000;
 
 /** The rate at which a busy cluster accepts a large value. */
-const SLOWEST_BYTES_A_MS = 2 * 1024;
+const SLOWEST_BYTES_PER_MS = 2 * 1024;
 
-const FLUSH_PATIENCE_MS = 60_000;
+const FLUSH_RETRY_MS = 60_000;
 
 /** Returns the timeout for a client that specifies none. It is longer for requests that involve more work. */
-export function patienceWith(request: KvRequest): number {
+export function retryWindowOf(request: KvRequest): number {
   if (isStaged(request)) return LIMITS.stagedTimeoutMs;
   if (request.type === 'flush' || isLongScript(request)) return FLUSH_PATIENCE_MS;
   return Math.ceil(LIMITS.defaultRequestTimeoutMs + bytesToMove(request) / SLOWEST_BYTES_A_MS);
@@ -88,8 +88,8 @@ export class Outcomes implements Counting {
   /** Schedules a retry after a backoff, unless no time is left for one. */
   private asksAgain(pending: PendingRequest, { code }: DcacheError): boolean {
     const { request, pauseMs } = pending;
-    const patienceMs = code === 'NOT_ENOUGH_NODES' ? SHORTAGE_PATIENCE_MS : patienceWith(request);
-    const leftMs = Math.floor(pending.askedAtMs + patienceMs - performance.now() - pauseMs);
+    const maxWaitMs = code === 'NOT_ENOUGH_NODES' ? SHORTAGE_RETRY_MS : retryWindowOf(request);
+    const leftMs = Math.floor(pending.askedAtMs + maxWaitMs - performance.now() - pauseMs);
     if (leftMs < 1) return false;
     pending.pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS);
     setTimeout(() => this.deps.plane.ask(request, leftMs, false, pending.sequel()), pauseMs);

@@ -147,8 +147,8 @@ export abstract class RequestRouter<Parts extends RequestRouterDeps> {
     if (!isWrite(request))
       return new DcacheError('DEADLINE_EXCEEDED', `${waited}; nothing was changed, retry the read`);
     if (!mayHaveApplied) return new DcacheError('NO_LEADER', `${waited}; the write was not applied`);
-    const told = `${waited}; the write may or may not have been applied: read the key to find out`;
-    return new DcacheError('DEADLINE_EXCEEDED', told);
+    const message = `${waited}; the write may or may not have been applied: read the key to find out`;
+    return new DcacheError('DEADLINE_EXCEEDED', message);
   }
 }
 

@@ -13,7 +13,7 @@ export interface SnapshotToWrite {
   readonly logger: Logger;
   /** Returns whether the node is stopping, in which case the file is abandoned without notification. */
   readonly isStopped: () => boolean;
-  /** Tells the control side that the file is durable, or (undefined) could not be written. */
+  /** Reports to the control side that the file is durable, or (undefined) could not be written. */
   readonly onWritten: (written: WrittenSnapshot | undefined) => void;
 }
 

@@ -37,12 +37,12 @@ export function reportOf(
 }
 
 export class Reporter {
-  private readonly tell: (report: DataReport) => void;
+  private readonly send: (report: DataReport) => void;
   private published: DataReport | undefined;
   private reportedAtMs = -Infinity;
 
-  constructor(tell: (report: DataReport) => void) {
-    this.tell = tell;
+  constructor(send: (report: DataReport) => void) {
+    this.send = send;
   }
 
   onReport(report: DataReport, nowMs: number): void {
@@ -52,7 +52,7 @@ export class Reporter {
     if (!isUrgent && nowMs - this.reportedAtMs < (sameNumbers(published, report) ? SAME_REPORT_MS : REPORT_MS)) return;
     this.published = report;
     this.reportedAtMs = nowMs;
-    this.tell(report);
+    this.send(report);
   }
 }
 

@@ -22,7 +22,7 @@ import { isRepeatable } from './transactions/messages.js';
 import type { UnavailableGroups } from './unavailable-groups.js';
 
 /** The maximum backoff of a request that another node has refused. */
-const LOOK_AGAIN_MS = 20;
+const RECHECK_MS = 20;
 /**
  * Error codes from another node that mean that nothing was executed, and that a retry elsewhere or slightly later may
  * succeed.
@@ -50,13 +50,13 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
    * Whether too few nodes, or too few members of some group, are up. It is recomputed on each change and is read-only
    * for other classes.
    */
-  isHindered = false;
+  isImpaired = false;
   private map: ClusterMap = EMPTY_MAP;
   /** The routes by partition number. Empty until groups exist. */
   private routes: readonly Route[] = [];
 
   constructor(deps: EccRouterDeps) {
-    super(deps, LOOK_AGAIN_MS);
+    super(deps, RECHECK_MS);
   }
 
   /** The total number of requests ever accepted. */
@@ -68,7 +68,7 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
   get notServing(): string | undefined {
     if (this.draining) return 'the node is stopping';
     if (this.outOfService !== undefined) return this.outOfService;
-    const { map, view, hindrance: obstacle } = this;
+    const { map, view, reportedObstacle: obstacle } = this;
     if (view === undefined) return 'the node is starting';
     const trouble = this.shortage ?? this.deps.troubles.worst;
     if (obstacle === undefined && trouble !== undefined) return trouble.message;
@@ -105,7 +105,7 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
 
   /** Called when the set of groups with too few running members has changed. */
   onUnavailableGroups(): void {
-    this.isHindered = this.shortage !== undefined || this.deps.troubles.isAnyTold;
+    this.isImpaired = this.shortage !== undefined || this.deps.troubles.isAnyReported;
     this.unpark();
   }
 
@@ -128,11 +128,11 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
   }
 
   private get knowledge(): { view: ClusterView | undefined; map: ClusterMap; obstacle: string | undefined } {
-    return { view: this.view, map: this.map, obstacle: this.hindrance };
+    return { view: this.view, map: this.map, obstacle: this.reportedObstacle };
   }
 
   /** The obstacle to report. One peer's objection does not count once this node has enrolled and follows a leader. */
-  private get hindrance(): string | undefined {
+  private get reportedObstacle(): string | undefined {
     return (this.view?.leader ?? 0) === 0 ? this.obstacle : undefined;
   }
 
@@ -195,7 +195,7 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
   /** Routes the request to the primary of the partition. */
   private take(pending: PendingRequest, route: Route): void {
     const { name, primary, address } = route;
-    const trouble = this.isHindered ? this.deps.troubles.withoutPrimary(name) : undefined;
+    const trouble = this.isImpaired ? this.deps.troubles.withoutPrimary(name) : undefined;
     if (trouble !== undefined) return pending.failed(this.shortage ?? trouble);
     if (primary === undefined) return this.park(pending);
     if (primary === this.deps.self) {
@@ -203,10 +203,10 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
       return;
     }
     if (pending.forwarded) {
-      const told = `this node is not the primary of partition ${name.group}.${name.position}; ${primary} is`;
-      return pending.failed(new DcacheError('WRONG_NODE', told));
+      const detail = `this node is not the primary of partition ${name.group}.${name.position}; ${primary} is`;
+      return pending.failed(new DcacheError('WRONG_NODE', detail));
     }
-    if (address === '' || (this.isHindered && this.shortage !== undefined)) this.park(pending);
+    if (address === '' || (this.isImpaired && this.shortage !== undefined)) this.park(pending);
     else {
       pending.askedOf = primary;
       this.forward(pending, address);
@@ -260,8 +260,8 @@ export function noPrimaryError(knowledge: Knowledge, partition: PartitionName | 
   if (view === undefined) return new DcacheError('NO_LEADER', 'this node is starting; try again in a moment');
   if (obstacle !== undefined || lacksNodes(view) || view.role === 'removed') return noLeaderError(view, obstacle);
   if (map.groups.length === 0) {
-    const told = `${view.up} of ${view.size} nodes up, the cluster is initializing`;
-    return new DcacheError('NO_LEADER', `${told}; try again in a moment`);
+    const detail = `${view.up} of ${view.size} nodes up, the cluster is initializing`;
+    return new DcacheError('NO_LEADER', `${detail}; try again in a moment`);
   }
   const what = partition === undefined ? 'a partition' : `partition ${partition.group}.${partition.position}`;
   return new DcacheError('NO_LEADER', `${what} has no active primary; try again in a moment`);
@@ -305,8 +305,8 @@ export async function flushAll(
   const [failure] = failures;
   if (failure !== undefined) {
     if (failures.length === partitions && failures.every(({ outcome }) => outcome === 'not-done')) throw failure;
-    const told = `${failures.length} of ${partitions} partitions may not be flushed (${failure.message}); flush again`;
-    throw new DcacheError('OUTCOME_UNKNOWN', told, { cause: failure });
+    const detail = `${failures.length} of ${partitions} partitions may not be flushed (${failure.message}); flush again`;
+    throw new DcacheError('OUTCOME_UNKNOWN', detail, { cause: failure });
   }
   const removed = results.reduce((sum, result) => {
     return sum + (result.status === 'fulfilled' && 'removed' in result.value ? result.value.removed : 0);

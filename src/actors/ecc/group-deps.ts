@@ -56,7 +56,7 @@ export interface NodeDeps {
   readonly logger: Logger;
   readonly metrics: Metrics;
   /** Returns whether `shortage`, `troubles` or `diskTrouble` may report a problem. */
-  readonly isHindered: () => boolean;
+  readonly isImpaired: () => boolean;
   shortage(): DcacheError | undefined;
   readonly troubles: UnavailableGroups;
   readonly routes: PartitionRoutes;

@@ -11,7 +11,7 @@ import type { PartitionService } from './partition/partition-service.js';
 import type { Replica } from './replica.js';
 
 /** The drain timeout, which allows for several round trips between busy nodes. */
-const PATIENCE_MS = 500;
+const MAX_WAIT_MS = 500;
 
 interface HandOverDeps {
   readonly group: number;
@@ -68,7 +68,7 @@ export class HandOver {
       logger.info({ group, epoch, drainMs }, 'handed over a group');
       return true;
     }
-    if (drainMs < PATIENCE_MS) return false;
+    if (drainMs < MAX_WAIT_MS) return false;
     logger.warn(
       { group, epoch, drainMs },
       'a graceful handover timed out: this node serves the group until the next request for it',

@@ -23,15 +23,15 @@ interface Known {
 }
 
 export class LoadMeter {
-  private readonly processorMs: () => number;
+  private readonly cpuTimeMs: () => number;
   private known: ReadonlyMap<number, Known> = new Map();
   private sampledAtMs = -Infinity;
-  private processorBefore = 0;
+  private cpuTimeBefore = 0;
   private latest: readonly PositionLoad[] = [];
 
-  /** @param processorMs Returns the CPU time that this process has used so far. */
-  constructor(processorMs: () => number) {
-    this.processorMs = processorMs;
+  /** @param cpuTimeMs Returns the CPU time that this process has used so far. */
+  constructor(cpuTimeMs: () => number) {
+    this.cpuTimeMs = cpuTimeMs;
   }
 
   get loads(): readonly PositionLoad[] {
@@ -39,16 +39,16 @@ export class LoadMeter {
   }
 
   /** Samples the shard positions periodically. Call it often. */
-  look(nowMs: number, places: () => readonly MeteredPosition[]): void {
+  check(nowMs: number, positions: () => readonly MeteredPosition[]): void {
     const passedMs = nowMs - this.sampledAtMs;
     if (passedMs < SAMPLE_MS) return;
-    const processorMs = this.processorMs();
-    const answered = places().map((place) => ({
-      ...place,
-      answered: answeredSince(this.known.get(place.group), place),
+    const cpuTimeMs = this.cpuTimeMs();
+    const answered = positions().map((position) => ({
+      ...position,
+      answered: answeredSince(this.known.get(position.group), position),
     }));
-    const total = answered.reduce((sum, place) => sum + place.answered, 0);
-    const millionths = ((processorMs - this.processorBefore) * 1e6) / passedMs;
+    const total = answered.reduce((sum, position) => sum + position.answered, 0);
+    const millionths = ((cpuTimeMs - this.cpuTimeBefore) * 1e6) / passedMs;
     const next = new Map<number, Known>();
     for (const { group, requests, answered: ofPlace } of answered) {
       const { sinceMs, processor } = this.known.get(group) ?? { sinceMs: nowMs, processor: 0 };
@@ -59,7 +59,7 @@ export class LoadMeter {
     }
     this.known = next;
     this.sampledAtMs = nowMs;
-    this.processorBefore = processorMs;
+    this.cpuTimeBefore = cpuTimeMs;
     this.latest = answered.map(({ group, bytes }) => ({
       group,
       bytes,

@@ -11,7 +11,7 @@ import type { DataMessage, GroupPort, ShardRequest } from '../../replication/mes
 import { Recovery } from '../recovery.js';
 import { PartitionClock } from '../../store/log/log-clock.js';
 import { NearHolds } from './partition/near-holds.js';
-import type { LedPartition, Replica } from './replica.js';
+import type { PrimaryPartition, Replica } from './replica.js';
 import { Decisions } from './partition/decisions.js';
 import type { GroupDeps } from './group-deps.js';
 import { HandOver } from './hand-over.js';
@@ -47,7 +47,7 @@ export class LocalGroup implements GroupPort {
   private committed: number[] = [];
   private readonly needed: (readonly [position: number, number: number])[] = [];
   /** Set after disk progress, which may unblock requests that wait here. */
-  private hasDiskNews = false;
+  private hasDiskProgress = false;
   /** The time since which the map has listed former members, or undefined while it lists none. */
   private departedSinceMs: number | undefined;
 
@@ -93,8 +93,8 @@ export class LocalGroup implements GroupPort {
     if (needed.length > 0) for (const segment of needed.splice(0)) this.recovery.onNeeded(...segment);
     if (hasOtherRoles) this.takeRoles();
     for (const position of committed) this.services[position]?.onProgress();
-    if (this.hasDiskNews) {
-      this.hasDiskNews = false;
+    if (this.hasDiskProgress) {
+      this.hasDiskProgress = false;
       for (const service of this.led()) if (service.isWaiting) service.onProgress();
     }
     return hasOtherRoles;
@@ -227,7 +227,7 @@ export class LocalGroup implements GroupPort {
   /** Called when the journal has flushed more of the group, or an image of it has been taken. */
   onDiskProgress(): void {
     this.replica.onFlushed();
-    this.hasDiskNews = true;
+    this.hasDiskProgress = true;
   }
 
   /** Counts the raw segments that are also folded as cached, and drops those whose memory is needed. */
@@ -266,7 +266,7 @@ export class LocalGroup implements GroupPort {
     }
   }
 
-  private newService(position: number, primary: LedPartition): PartitionService {
+  private newService(position: number, primary: PrimaryPartition): PartitionService {
     const { id } = this;
     const { spec, lease: leases, scheduler, slices, logger, metrics, pieceSizes, routes, gate, wallMs } = this.deps;
     const lease = new GroupLease(leases, id);
@@ -315,7 +315,7 @@ export class LocalGroup implements GroupPort {
         metrics.counter('evictions', {}).add(evictions);
       },
       onRefused: () => metrics.counter('refusedWrites', {}).add(),
-      isHindered: () => this.deps.isHindered() || this.lacksReplicas,
+      isImpaired: () => this.deps.isImpaired() || this.lacksReplicas,
       replicaRefusal: () =>
         this.lacksReplicas ? replicaRefusal(this.group, spec.k, this.deps.minReplicas()) : undefined,
       shortage: () => this.deps.shortage() ?? this.deps.troubles.withoutMember({ group: this.id, position }),

@@ -183,7 +183,7 @@ export class LocalGroups {
       mapIndex,
       (image) => checkpoints?.tryAdopt(image) === true,
     );
-    for (const group of map.groups) this.leaveOldPlace(group);
+    for (const group of map.groups) this.leaveOldPosition(group);
     this.map = map;
     for (const group of map.groups) {
       const known = this.groups.get(group.id);
@@ -252,13 +252,13 @@ export class LocalGroups {
    * A snapshot may skip the maps between two shard positions of this node. The replica then releases the old position
    * as if it had seen one of those maps.
    */
-  private leaveOldPlace(group: Group): void {
+  private leaveOldPosition(group: Group): void {
     const { nodeId } = this.deps.spec.self;
     const { id } = group;
     const old = this.map.groups[id];
-    const place = old === undefined ? -1 : shardPositionOf(old, nodeId);
-    const successor = group.holders[place];
-    if (old === undefined || successor === undefined || [place, -1].includes(shardPositionOf(group, nodeId))) return;
+    const position = old === undefined ? -1 : shardPositionOf(old, nodeId);
+    const successor = group.holders[position];
+    if (old === undefined || successor === undefined || [position, -1].includes(shardPositionOf(group, nodeId))) return;
     const isOther = (member: GroupMember): boolean => member.nodeId !== nodeId;
     this.groups.get(id)?.replica.onMap({
       ...old,
@@ -400,7 +400,7 @@ export class LocalGroups {
       nodeId: self.nodeId,
       mapIndex,
     }));
-    return images.filter((image) => image.lives.length > 0 || heldBytesOf(image) > 0);
+    return images.filter((image) => image.incarnations.length > 0 || heldBytesOf(image) > 0);
   }
 
   private listServices(): void {

@@ -15,7 +15,7 @@ const CONTENT = new TextEncoder().encode('dcache ecc mode: the cluster map is in
 export interface MapLogDeps {
   readonly files: SnapshotFiles;
   readonly logger: Logger;
-  /** Tells the control side that the snapshot is durable, or could not be written. */
+  /** Reports to the control side that the snapshot is durable, or could not be written. */
   onSnapshotWritten(written: WrittenSnapshot | undefined): void;
 }
 
@@ -27,7 +27,7 @@ interface LogPosition {
 export class MapLog {
   private readonly deps: MapLogDeps;
   /** The last position that the log has reported. The map for this position arrives next. */
-  private told: LogPosition = { index: 0, term: 0 };
+  private reported: LogPosition = { index: 0, term: 0 };
   private applied: LogPosition = { index: 0, term: 0 };
   private stopped = false;
 
@@ -41,16 +41,16 @@ export class MapLog {
 
   onCommitted(entries: readonly Entry[]): void {
     const last = entries.at(-1);
-    if (last !== undefined) this.told = { index: last.index, term: last.term };
+    if (last !== undefined) this.reported = { index: last.index, term: last.term };
   }
 
   onRestore(index: number, term: number): void {
-    this.told = { index, term };
+    this.reported = { index, term };
   }
 
   onMap(index: number): void {
     assert(index >= this.applied.index, 'the map index never decreases');
-    if (this.told.index === index) this.applied = this.told;
+    if (this.reported.index === index) this.applied = this.reported;
     else this.applied = { ...this.applied, index };
   }
 

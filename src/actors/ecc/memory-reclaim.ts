@@ -19,24 +19,24 @@ import type { NodeMemory } from '../../replication/node-memory.js';
 import { AFTER_ALL_OTHERS } from '../../store/reclaim/lasting-segments.js';
 import type { PartitionMaintenance } from './partition/partition-maintenance.js';
 import { RemoteCleaning } from './remote-cleaning.js';
-import type { LedPartition } from './replica.js';
+import type { PrimaryPartition } from './replica.js';
 
 /** The maximum number of partitions that one call works on, which bounds the pause. */
 const MAX_STEPS = 6;
 /** How long a full node waits for the nodes that it has asked for help, counted from when parity was last freed. */
-const PATIENCE_MS = 500;
+const MAX_WAIT_MS = 500;
 /** The fraction of written bytes that may be dead without being worth cleaning (store/reclaim/reclaim.ts). */
 const USUAL_DEAD_SHARE = 1 / 8;
 
 /** The part of PartitionService that this module uses. */
-interface LedService {
-  readonly primary: LedPartition;
+interface PrimaryService {
+  readonly primary: PrimaryPartition;
   readonly upkeep: Pick<PartitionMaintenance, 'relieve' | 'relieveMembers' | 'cleanForMembers'>;
 }
 
 export interface MemoryReclaimDeps {
   readonly memory: NodeMemory;
-  readonly services: () => Iterable<LedService>;
+  readonly services: () => Iterable<PrimaryService>;
   readonly nowMs: () => number;
   /** Drops the rebuilt segments that occupy needed memory. */
   readonly trimCaches: () => void;
@@ -75,14 +75,14 @@ export class MemoryReclaim {
     this.remoteCleaning.onEase();
     this.parity = undefined;
     // A partition without writes notices that a member is short of memory only through this check.
-    if (!services.some(({ primary }) => primary.memory.mayBeCalledOn)) return;
+    if (!services.some(({ primary }) => primary.memory.mayBeAskedToReclaim)) return;
     for (const service of services) {
-      this.helping ||= service.primary.memory.isCalledOn;
+      this.helping ||= service.primary.memory.isAskedToReclaim;
       service.upkeep.relieveMembers(memory.unitBytes / 2);
     }
   }
 
-  private relieve(services: readonly LedService[]): void {
+  private relieve(services: readonly PrimaryService[]): void {
     const { memory } = this.deps;
     const budgetBytes = memory.unitBytes / 2;
     const comingBytes = services.reduce((sum, { primary }) => sum + primary.memory.releasingBytes, 0);
@@ -130,14 +130,14 @@ export class MemoryReclaim {
     const bytes = memory.parityBytes;
     const isLess = bytes < (this.parity?.bytes ?? Infinity);
     this.parity = { bytes, sinceMs: isLess ? nowMs : (this.parity?.sinceMs ?? nowMs) };
-    memory.onCalled(nowMs - this.parity.sinceMs < PATIENCE_MS);
+    memory.onCalled(nowMs - this.parity.sinceMs < MAX_WAIT_MS);
   }
 }
 
 /**
  * Returns the bytes that cleaning can free cheaply. One large value can free so much that no others need to be evicted.
  */
-function deadBytesOf(services: readonly LedService[]): number {
+function deadBytesOf(services: readonly PrimaryService[]): number {
   return services.reduce((sum, { primary }) => {
     const { writtenBytes, liveBytes } = primary.store.partition.table;
     return sum + Math.max(0, writtenBytes * (1 - USUAL_DEAD_SHARE) - liveBytes);

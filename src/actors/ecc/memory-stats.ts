@@ -31,8 +31,8 @@ export function statsOf(replicas: Iterable<Replica>, k: number, memory: NodeMemo
   }
   const { live, dead, index, parity, tail } = bytesFor;
   const bytes = memory?.heldBytes ?? 0;
-  const told: EccBytes = { ...bytesFor, other: bytes - live - dead - index - parity - tail };
-  return { keys, bytes, bytesFor: told };
+  const reported: EccBytes = { ...bytesFor, other: bytes - live - dead - index - parity - tail };
+  return { keys, bytes, bytesFor: reported };
 }
 
 /** @param memory Undefined while there are no groups. */

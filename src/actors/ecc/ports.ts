@@ -135,7 +135,7 @@ export interface ShardStoreDeps extends ShardStoreEvents {
   /** Reads the lease that the control thread publishes. Its times are on the scheduler's clock. */
   readonly readGrant: () => PublishedGrant;
   /** Returns the CPU time that this process has used so far. */
-  readonly processorMs: () => number;
+  readonly cpuTimeMs: () => number;
   /** If undefined, values are stored uncompressed. */
   readonly compression?: CompressionOptions | undefined;
   /** If undefined, scripts are refused. */
@@ -166,7 +166,7 @@ export interface ShardStoreDeps extends ShardStoreEvents {
    * Called when the node's existing share of the cluster does not fit. Returns whether `memoryRules.maxBytes` has been
    * raised.
    */
-  readonly tryRaiseCap?: (neededBytes: number, isRefilling: boolean) => boolean;
+  readonly tryRaiseCap?: (neededBytes: number, isResyncing: boolean) => boolean;
   /** The erasure code that the node was started with. */
   readonly code: Code;
   /** How large values are split. Defaults to the values in LIMITS. */

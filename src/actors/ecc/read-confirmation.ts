@@ -47,7 +47,7 @@ export class ReadConfirmation {
   private waiting: OnKnown[] = [];
   private readonly rounds = new Map<number, Round>();
   private nextRequestId = FIRST_REQUEST_ID;
-  private isLooking = false;
+  private isCheckScheduled = false;
 
   constructor(group: Group, deps: ReadConfirmationDeps) {
     this.deps = deps;
@@ -96,21 +96,21 @@ export class ReadConfirmation {
     this.rounds.set(requestId, { askedAtMs: scheduler.nowMs(), reads, missing: this.others });
     const question = { type: 'shard-request', group: this.group.id, requestId, stripe: NO_STRIPE } as const;
     for (const { nodeId } of this.others) this.deps.send(nodeId, question);
-    this.lookLater();
+    this.checkLater();
   }
 
-  private lookLater(): void {
-    if (this.isLooking) return;
-    this.isLooking = true;
+  private checkLater(): void {
+    if (this.isCheckScheduled) return;
+    this.isCheckScheduled = true;
     this.deps.scheduler.after(ASK_AGAIN_MS, () => {
-      this.isLooking = false;
+      this.isCheckScheduled = false;
       const sinceMs = this.deps.scheduler.nowMs() - ASK_AGAIN_MS;
       for (const [requestId, { askedAtMs, reads }] of [...this.rounds]) {
         if (askedAtMs > sinceMs) continue;
         this.rounds.delete(requestId);
         this.ask(reads);
       }
-      if (this.rounds.size > 0) this.lookLater();
+      if (this.rounds.size > 0) this.checkLater();
     });
   }
 

@@ -10,14 +10,14 @@ import type { NodeMemory } from '../../replication/node-memory.js';
 /** How long an estimate is reused, since it visits every segment. */
 const ESTIMATE_MS = 20;
 /** How long the node waits after its parity last shrank. A write waits twice as long (partition/admission.ts). */
-const PATIENCE_MS = 1_500;
+const MAX_WAIT_MS = 1_500;
 
 export class RemoteCleaning {
   private readonly memory: Pick<NodeMemory, 'cleanableParityBytes' | 'parityBytes'>;
   private estimate = { bytes: 0, atMs: -Infinity };
   private uncleanableBytes = 0;
   /** During a wait, the least parity memory so far and the time at which it was reached. */
-  private least: { readonly bytes: number; readonly sinceMs: number } | undefined;
+  private min: { readonly bytes: number; readonly sinceMs: number } | undefined;
 
   constructor(memory: Pick<NodeMemory, 'cleanableParityBytes' | 'parityBytes'>) {
     this.memory = memory;
@@ -31,19 +31,19 @@ export class RemoteCleaning {
     // The estimate fluctuates as segments are sealed and evicted, which frees none of those bytes.
     if (bytes < this.uncleanableBytes / 2) this.uncleanableBytes = bytes;
     if (bytes - this.uncleanableBytes < Math.max(1, neededBytes)) {
-      this.least = undefined;
+      this.min = undefined;
       return false;
     }
     const { parityBytes } = this.memory;
-    if (this.least === undefined || parityBytes < this.least.bytes) this.least = { bytes: parityBytes, sinceMs: nowMs };
-    if (nowMs - this.least.sinceMs < PATIENCE_MS) return true;
+    if (this.min === undefined || parityBytes < this.min.bytes) this.min = { bytes: parityBytes, sinceMs: nowMs };
+    if (nowMs - this.min.sinceMs < MAX_WAIT_MS) return true;
     this.uncleanableBytes = bytes;
-    this.least = undefined;
+    this.min = undefined;
     return false;
   }
 
-  /** Called when the shortage is over. */
+  /** Called when the shortage has ended. */
   onEase(): void {
-    this.least = undefined;
+    this.min = undefined;
   }
 }

@@ -18,7 +18,7 @@ import { seedOfCluster, SipKeyHash } from '../../store/index/key-hash.js';
 import type { SegmentStore } from '../../store/segments/segment-store.js';
 
 /** A partition as seen by its primary. */
-export interface LedPartition {
+export interface PrimaryPartition {
   /**
    * The newest state, including uncommitted changes. It may be modified only inside `change`, and only while serving.
    */
@@ -83,9 +83,9 @@ export interface PartitionMemory {
   /** Whether another member is short of memory. */
   readonly isMemberShort: boolean;
   /** Whether a member is full and cannot free memory itself, so that this partition must. */
-  readonly isCalledOn: boolean;
+  readonly isAskedToReclaim: boolean;
   /** Whether a member is short of memory and may soon need this partition's help. */
-  readonly mayBeCalledOn: boolean;
+  readonly mayBeAskedToReclaim: boolean;
   /** Reports whether this partition was able to free memory for that member. */
   onHelped(hasGained: boolean): void;
   /** Reports that the partition is being written to, and returns its share of the node's allowance of dead bytes. */
@@ -103,7 +103,7 @@ export interface PartitionMemory {
 
 /** This node's part in one group. */
 export interface Replica extends Omit<Pick<GroupReplica, keyof GroupReplica>, 'primary'> {
-  primary(position: number): LedPartition | undefined;
+  primary(position: number): PrimaryPartition | undefined;
 }
 
 /** The settings and resources shared by a node's replicas. */

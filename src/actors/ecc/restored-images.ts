@@ -61,13 +61,13 @@ export class RestoredImages {
   }
 
   /** The saved incarnations that this process could resume. */
-  get lives(): readonly SavedIncarnation[] {
-    return [...this.images.values()].flatMap(({ group, lives, journal, partitions }) => {
+  get incarnations(): readonly SavedIncarnation[] {
+    return [...this.images.values()].flatMap(({ group, incarnations, journal, partitions }) => {
       const logs = partitions.map(({ position, appliedIndex, appliedEpoch, entries }) => {
         const { index: lastIndex = appliedIndex, epoch: lastEpoch = appliedEpoch } = entries.at(-1) ?? {};
         return { position, appliedIndex, appliedEpoch, lastIndex, lastEpoch };
       });
-      return lives.map((incarnation) => {
+      return incarnations.map((incarnation) => {
         const isPartial = journal?.partial.includes(incarnation) === true;
         return { group, incarnation, isJournaled: journal !== undefined, isPartial, logs };
       });
@@ -131,7 +131,9 @@ export class RestoredImages {
    * have put this incarnation in sync, so it is added to them: they also contain everything that it has acknowledged.
    */
   passOn(): readonly GroupImage[] {
-    const whole = [...this.images.values()].filter(({ lives, journal }) => lives.length > 0 && journal === undefined);
-    return whole.map((image) => ({ ...image, lives: [...image.lives, this.self.incarnation] }));
+    const whole = [...this.images.values()].filter(
+      ({ incarnations, journal }) => incarnations.length > 0 && journal === undefined,
+    );
+    return whole.map((image) => ({ ...image, incarnations: [...image.incarnations, this.self.incarnation] }));
   }
 }

@@ -60,11 +60,11 @@ export class Ticks {
   private next(): void {
     const { scheduler } = this.deps;
     this.cancel(); // A tick that found work has already scheduled the next one.
-    const isCalm = this.ticksWithoutWork >= QUIET_TICKS && this.deps.isAtRest();
-    const ticks = !isCalm ? 1 : this.ticksWithoutRequests < QUIET_TICKS ? UPKEEP_TICKS : RARE_TICKS;
+    const isQuiescent = this.ticksWithoutWork >= QUIET_TICKS && this.deps.isAtRest();
+    const ticks = !isQuiescent ? 1 : this.ticksWithoutRequests < QUIET_TICKS ? UPKEEP_TICKS : RARE_TICKS;
     this.together = ticks;
     const nowMs = scheduler.nowMs();
-    const delayMs = isCalm ? untilNext(ticks * TICK_MS, nowMs) : TICK_MS;
+    const delayMs = isQuiescent ? untilNext(ticks * TICK_MS, nowMs) : TICK_MS;
     const dueMs = nowMs + delayMs;
     this.cancel = scheduler.after(delayMs, () => {
       this.ticksWithoutWork += ticks;

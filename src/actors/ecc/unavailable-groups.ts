@@ -30,7 +30,7 @@ export class UnavailableGroups {
   }
 
   /** Whether any group is reported. Otherwise none of the queries here returns an error. */
-  get isAnyTold(): boolean {
+  get isAnyReported(): boolean {
     return this.reported.length > 0;
   }
 
@@ -81,12 +81,12 @@ export class UnavailableGroups {
 function errorOf({ group, over, silent, isLost }: UnavailableGroup): DcacheError {
   if (isLost) {
     const gone = `${listed(over)} cannot recover the data that ${over.length === 1 ? 'it' : 'they'} held`;
-    const wayOut =
+    const remedy =
       '`dcache cluster recover --accept-data-loss` shows what can be kept, and continues without the rest, ' +
       'and --roll-back uses older copies if there are any';
     const first = silent.length === 0 ? '' : `start ${listed(silent)} first if you can; `;
     const what = `group ${group} has lost more shards than its parity tolerates: ${gone}`;
-    return new DcacheError('DATA_LOSS', `${what}; ${first}${wayOut}`);
+    return new DcacheError('DATA_LOSS', `${what}; ${first}${remedy}`);
   }
   const waits = `group ${group} is waiting for ${listed(silent)}: too few of its in-sync nodes are up`;
   return new DcacheError('NOT_ENOUGH_NODES', `${waits}; start the missing nodes`);

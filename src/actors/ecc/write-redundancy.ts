@@ -14,11 +14,11 @@ export function lacksReplicas({ inSync, isSalvaging }: Group, k: number, minRepl
 export function replicaRefusal({ id, inSync, isSalvaging }: Group, k: number, minReplicas: number): DcacheError {
   const has = `group ${id} has ${inSync.length} of the ${k + minReplicas} in-sync nodes that writes need`;
   if (isSalvaging === true) {
-    const wayOut = 'if this persists, see `dcache cluster recover --explain`';
-    return new DcacheError('NOT_ENOUGH_NODES', `${has}, and is being rebuilt; ${wayOut}`);
+    const remedy = 'if this persists, see `dcache cluster recover --explain`';
+    return new DcacheError('NOT_ENOUGH_NODES', `${has}, and is being rebuilt; ${remedy}`);
   }
-  const wayOut = 'bring the missing nodes back, or lower the setting with `dcache cluster config`';
-  return new DcacheError('NO_REPLICAS', `${has} under min-replicas-to-write ${minReplicas}; ${wayOut}`);
+  const remedy = 'bring the missing nodes back, or lower the setting with `dcache cluster config`';
+  return new DcacheError('NO_REPLICAS', `${has} under min-replicas-to-write ${minReplicas}; ${remedy}`);
 }
 
 /** Returns whether admitting `write` for the request changes anything. A program that only reads is admitted too. */

@@ -20,7 +20,7 @@ export interface DataSideDeps {
   readonly compression?: Pick<Compression, 'onDictionaries'>;
   readonly files: SnapshotFiles;
   readonly logger: Logger;
-  /** Tells the control side that the snapshot is durable, or could not be written. */
+  /** Reports to the control side that the snapshot is durable, or could not be written. */
   onSnapshotWritten(written: WrittenSnapshot | undefined): void;
   /** Reports an inconsistent state, after which the node must stop. */
   onFailure(error: unknown): void;
@@ -60,7 +60,7 @@ export class DataSide {
   private work(): void {
     const { router } = this.deps;
     try {
-      if (router.isWithinEntry && !this.stopped) this.goOnWithEntry();
+      if (router.isWithinEntry && !this.stopped) this.resumeEntry();
       while (!this.restoring && !this.stopped) {
         if (router.isWithinEntry) return router.nextIteration(() => this.work());
         const event = this.waiting.shift();
@@ -76,12 +76,12 @@ export class DataSide {
    * Continues the entry in progress. Read events are handled meanwhile, because the leader's reply to a read is valid
    * whenever it arrives.
    */
-  private goOnWithEntry(): void {
+  private resumeEntry(): void {
     for (const event of this.waiting.splice(0)) {
       if (event.type === 'read-ready' || event.type === 'read-refused') this.onEvent(event);
       else this.waiting.push(event);
     }
-    this.deps.router.goOn();
+    this.deps.router.resume();
   }
 
   private onEvent(event: ControlEvent): void {

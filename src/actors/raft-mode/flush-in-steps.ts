@@ -27,7 +27,7 @@ export async function flushInSteps(
   } catch (error) {
     const failure = asDcacheError(error);
     if (removed === 0) return pending.failed(failure);
-    const told = `${removed} keys were removed, others may remain (${failure.message}); flush again`;
-    pending.failed(new DcacheError('OUTCOME_UNKNOWN', told, { cause: failure }));
+    const detail = `${removed} keys were removed, others may remain (${failure.message}); flush again`;
+    pending.failed(new DcacheError('OUTCOME_UNKNOWN', detail, { cause: failure }));
   }
 }

@@ -50,7 +50,7 @@ interface Group {
 }
 
 /** The maximum number of scripts in one transaction. */
-const MOST_TOGETHER = 256;
+const MAX_BATCHED = 256;
 
 export class ScriptPath {
   private readonly deps: ScriptPathDeps;
@@ -102,12 +102,12 @@ export class ScriptPath {
     if (this.waiting.length === 0) return;
     this.overtaken = false;
     // The effects of the time-sliced script must come first in the log.
-    if (this.goOnWithLong(now)) return;
+    if (this.resumeLong(now)) return;
     for (const group of this.takeGroups()) this.runTogether(group, now.timeMs - now.clockOffsetMs);
   }
 
   /** Returns whether the effects of a long script were proposed. */
-  private goOnWithLong({ timeMs, clockOffsetMs }: LogTime): boolean {
+  private resumeLong({ timeMs, clockOffsetMs }: LogTime): boolean {
     const { engine, beginReads, long, unlogged } = this.deps;
     const pending = this.waiting.find(
       (each) =>
@@ -204,7 +204,7 @@ export class ScriptPath {
   private mayJoin(pending: PendingScript, groups: readonly Group[]): boolean {
     if (groups.length === 0) return true;
     if (this.separated.has(pending) || groups.some(({ scripts }) => this.separated.has(scripts[0]!))) return false;
-    return groups.reduce((sum, { scripts }) => sum + scripts.length, 0) < MOST_TOGETHER;
+    return groups.reduce((sum, { scripts }) => sum + scripts.length, 0) < MAX_BATCHED;
   }
 
   private runTogether({ keys, scripts }: Group, wallMs: number): void {
@@ -216,16 +216,16 @@ export class ScriptPath {
     // It is checked after each script, because a push and a pop cancel out but must take effect together.
     let isWriteFree = true;
     let changes: readonly KeyRequest[] | undefined;
-    for (const [place, pending] of scripts.entries()) {
+    for (const [index, pending] of scripts.entries()) {
       const answer = this.unlessLocked(pending, () =>
         engine.run(pending.request.script, pending.request.requests, this.deps.waitedMs(pending)),
       );
-      if (answer === undefined) return this.runTogether({ keys, scripts: scripts.toSpliced(place, 1) }, wallMs);
+      if (answer === undefined) return this.runTogether({ keys, scripts: scripts.toSpliced(index, 1) }, wallMs);
       const reply = scriptReply(answer.encodedReply);
       if (answer.isStopped) {
         if (isWriteFree) unlogged.answer(pending, reply, unlogged.basisOf(engine.seen));
         else this.runAloneLater(pending);
-        return this.runTogether({ keys, scripts: scripts.toSpliced(place, 1) }, wallMs);
+        return this.runTogether({ keys, scripts: scripts.toSpliced(index, 1) }, wallMs);
       }
       answers.push(reply);
       mayUseReserve &&= answer.mayUseReserve === true;
@@ -239,7 +239,7 @@ export class ScriptPath {
     // A script that saw a key expire needs the entry, which makes that expiry final (I2).
     if (isWriteFree && unlogged.allHold(seen)) {
       const basis = unlogged.basisOf(seen, requests);
-      return scripts.forEach((pending, place) => unlogged.answer(pending, answers[place]!, basis));
+      return scripts.forEach((pending, index) => unlogged.answer(pending, answers[index]!, basis));
     }
     const request = { type: 'transaction', key, events, unchanged: seen, requests } as const;
     if (scripts.length > 1 && requestBytes(request) > LIMITS.maxTransactionBytes) {
@@ -260,13 +260,13 @@ export class ScriptPath {
 
   private propose({ keys, scripts }: Group, request: Transaction, answers: readonly KvReply[]): void {
     const isUploaded = this.isUploaded(request.requests);
-    const settle = (each: (pending: PendingScript, place: number) => void): void => {
+    const settle = (each: (pending: PendingScript, index: number) => void): void => {
       for (const key of keys) this.busy.delete(key);
       if (isUploaded) for (const key of keys) this.uploading.delete(key);
       scripts.forEach(each);
     };
     // The scripts accessed no key, so there is nothing to log and nothing that could be stale.
-    if (request.unchanged.length === 0) return settle((pending, place) => pending.done(answers[place]!));
+    if (request.unchanged.length === 0) return settle((pending, index) => pending.done(answers[index]!));
     for (const key of keys) this.busy.add(key);
     if (isUploaded) for (const key of keys) this.uploading.add(key);
     for (const pending of scripts) pending.mayHaveApplied = true;
@@ -274,8 +274,8 @@ export class ScriptPath {
     const caller: Caller = {
       onReply: (reply) => {
         const isDone = reply.type === 'transaction' && reply.replies !== null;
-        settle((pending, place) => {
-          if (isDone) pending.done(answers[place]!);
+        settle((pending, index) => {
+          if (isDone) pending.done(answers[index]!);
           else pending.mayHaveApplied = false;
         });
         if (isDone) return;

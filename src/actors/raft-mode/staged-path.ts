@@ -6,7 +6,7 @@ import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
-import { forEachPaced, ITEMS_A_PIECE } from '../../base/paced.js';
+import { forEachPaced, ITEMS_PER_PIECE } from '../../base/paced.js';
 import type { BatchWrite, LoggedWrite } from '../../store/log/logged-writes.js';
 import { noScripts, type ScriptEngine } from '../../store/scripts.js';
 import { usesKey } from '../../store/staged/logged-batches.js';
@@ -284,7 +284,7 @@ export class StagedPath {
     const describe = (key: Uint8Array): KeySnapshot | null =>
       snapshotOf(reader, key, {
         nowMs,
-        mostBytes: 0,
+        maxBytes: 0,
         horizonMs,
         takers: watch?.takersOf(key) ?? 0,
         reservedMs: watch?.reservedMs(key),
@@ -316,7 +316,7 @@ export class StagedPath {
   private async lockAll(running: Running, keys: readonly Uint8Array[]): Promise<void> {
     const tryLock = (key: Uint8Array): boolean => this.yielding === 0 && this.deps.locks.tryLock(running.holder, key);
     for (const [i, key] of keys.entries()) {
-      if (i % ITEMS_A_PIECE === 0) await this.pause(running);
+      if (i % ITEMS_PER_PIECE === 0) await this.pause(running);
       if (!tryLock(key)) await this.until(running, () => tryLock(key));
     }
   }

@@ -28,11 +28,11 @@ interface Begun {
 }
 
 /** The deletes per time slice. They take a few milliseconds, including the cleaning that they cause. */
-const DELETES_A_TURN = 256;
+const DELETES_PER_ITERATION = 256;
 
 export class StateMachine {
   readonly store: KvStore;
-  /** Is told each borrowed key that an entry announces (reserved-keys.ts). */
+  /** Receives each borrowed key that an entry announces (reserved-keys.ts). */
   onAwaitedKey: (key: Uint8Array) => void = () => undefined;
   /**
    * All entries up to this index are in the store. It advances by one per entry, or jumps to the index of a snapshot.
@@ -67,7 +67,7 @@ export class StateMachine {
    */
   work(entry: Entry): boolean {
     const begun = this.begin(entry);
-    if (begun.needsPause !== true) return begun.deletes?.execute(this.store, DELETES_A_TURN) === true;
+    if (begun.needsPause !== true) return begun.deletes?.execute(this.store, DELETES_PER_ITERATION) === true;
     begun.needsPause = false;
     return true;
   }
@@ -136,9 +136,9 @@ export class StateMachine {
     store.expiryPause = pauseAt(pausedSinceMs, timeMs);
     store.advanceTime(timeMs);
     let deletes: LastDeletes | undefined;
-    const replies = writes.map((write, place): WriteReply | undefined => {
+    const replies = writes.map((write, writeIndex): WriteReply | undefined => {
       if (write.type !== 'transaction' || write.atIndex === undefined) return store.apply(write);
-      if (write.atIndex !== index || place > 0) return { type: 'transaction', replies: null };
+      if (write.atIndex !== index || writeIndex > 0) return { type: 'transaction', replies: null };
       assert(
         write.lastDeletes === undefined || writes.length === 1,
         'the final deletes of an entry are its last writes',

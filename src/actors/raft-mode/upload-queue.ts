@@ -23,7 +23,7 @@ export interface Upload {
   readonly pending: PendingLarge;
   /** Whether all other writes wait for it, so that none of them can invalidate its condition. */
   readonly isExclusive: boolean;
-  /** What is uploaded, once its turn has come. */
+  /** What is uploaded, once the upload has begun. */
   content?: Uint8Array;
   /** The bytes proposed so far. */
   proposedBytes: number;

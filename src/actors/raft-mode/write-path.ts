@@ -178,7 +178,7 @@ export class WritePath {
       batchBytes = 0;
     };
     const queue = this.uploads.hasExclusive ? [] : this.queue.splice(0);
-    for (const [place, write] of queue.entries()) {
+    for (const [index, write] of queue.entries()) {
       if (write.settled) continue;
       const { request } = write;
       const bytes = requestBytes(request) + WRITE_OVERHEAD_BYTES;
@@ -188,7 +188,7 @@ export class WritePath {
       batchBytes += bytes;
       if (!this.isLastLong) continue;
       cut();
-      this.queue = queue.slice(place + 1);
+      this.queue = queue.slice(index + 1);
       return proposals;
     }
     cut();

@@ -59,10 +59,10 @@ export class BackgroundRebuild {
         this.looked.delete(position);
       } else if (!this.actingSinceMs.has(position)) this.actingSinceMs.set(position, nowMs);
     }
-    if (!this.isRunning && this.isInProgress && nowMs >= this.pausedUntilMs) this.goOn();
+    if (!this.isRunning && this.isInProgress && nowMs >= this.pausedUntilMs) this.resume();
   }
 
-  private goOn(): void {
+  private resume(): void {
     const { reads, scheduler, logger, group } = this.deps;
     const next = reads.isBusy ? undefined : this.next();
     if (next === undefined) return;

@@ -165,9 +165,9 @@ export class DegradedReads implements SegmentRebuilder {
       if (hopeless !== undefined) throw hopeless;
       if (scheduler.nowMs() - startedAtMs >= GIVE_UP_MS) {
         this.deps.onGivenUp?.(position, segment);
-        const told = `the ${questions.members + 1} in-sync nodes of group ${group} have too few shards of stripe ${number}`;
-        const wayOut = 'if this persists, `dcache cluster recover --explain` shows what to do';
-        throw new DcacheError('ECC_UNDECODABLE', `${told}, or it is corrupt; try again in a moment, and ${wayOut}`);
+        const message = `the ${questions.members + 1} in-sync nodes of group ${group} have too few shards of stripe ${number}`;
+        const remedy = 'if this persists, `dcache cluster recover --explain` shows what to do';
+        throw new DcacheError('ECC_UNDECODABLE', `${message}, or it is corrupt; try again in a moment, and ${remedy}`);
       }
     }
   }

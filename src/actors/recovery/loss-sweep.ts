@@ -26,7 +26,7 @@ import type { Group } from '../../cluster/map/cluster-map.js';
 import type { Segment } from '../../store/segments/segment.js';
 import type { SegmentTable } from '../../store/segments/segment-table.js';
 import type { DegradedReads } from './degraded-reads.js';
-import type { LedPartition, Replica } from '../ecc/replica.js';
+import type { PrimaryPartition, Replica } from '../ecc/replica.js';
 
 export interface LossSweepDeps {
   readonly k: number;
@@ -35,7 +35,7 @@ export interface LossSweepDeps {
   readonly nowMs: () => number;
   readonly logger: Logger;
   /** Returns the partition while this node is its primary. */
-  primary(position: number): LedPartition | undefined;
+  primary(position: number): PrimaryPartition | undefined;
   /** Called when segments have been discarded, so that there are entries to send. */
   onLost(segments: number): void;
 }

@@ -11,7 +11,7 @@ import type { NodeMemory } from '../../replication/node-memory.js';
  * limit matches the number of distinct segments that a batch may have, because in sequence each would wait for the hops
  * of all earlier ones.
  */
-const MAX_UNDER_WAY = { urgent: 16, patient: 4 } as const satisfies Record<RebuildPriority, number>;
+const MAX_IN_FLIGHT = { urgent: 16, patient: 4 } as const satisfies Record<RebuildPriority, number>;
 
 /** A rebuild is urgent if a request or memory reclamation is waiting for it. */
 export type RebuildPriority = 'urgent' | 'patient';
@@ -85,7 +85,7 @@ export class RebuildScheduler {
     const bytesOfOne = this.memory.unitBytes * (this.nodes + 2);
     // Rebuilds that began in this iteration have not allocated their buffers yet.
     const hasSpace =
-      this.running[priority] < MAX_UNDER_WAY[priority] && this.memory.hasSpace(bytesOfOne * (inProgress + 1));
+      this.running[priority] < MAX_IN_FLIGHT[priority] && this.memory.hasSpace(bytesOfOne * (inProgress + 1));
     if (inProgress > 0 && !hasSpace) return undefined;
     return this.waiting.find((other) => other.priority === priority);
   }

@@ -45,18 +45,18 @@ interface Pass extends ScrubRun {
 }
 
 /** The rate of an automatic background pass. */
-const GENTLE_BYTES_PER_SECOND = 8 * 1024 * 1024;
+const BACKGROUND_BYTES_PER_SECOND = 8 * 1024 * 1024;
 /** The rate of a requested pass, and of folding in owed segments. */
 const EAGER_BYTES_PER_SECOND = 64 * 1024 * 1024;
 /** How long a background pass pauses while requests are waiting for rebuilds. */
 const BUSY_PAUSE_MS = 50;
 /**
- * Up to MAX_SECOND_LOOKS stripes that could not be checked are retried at the end of a pass, after a delay, for up to
+ * Up to MAX_RECHECKS stripes that could not be checked are retried at the end of a pass, after a delay, for up to
  * LOOKS attempts. Stripes that changed during their check have settled by then. A larger number means that something is
  * missing that will not return soon.
  */
-const MAX_SECOND_LOOKS = 64;
-const LOOKS = 3;
+const MAX_RECHECKS = 64;
+const MAX_CHECKS = 3;
 /**
  * The retry delay for owed segments that are unavailable, and the minimum interval between suspicions accepted for one
  * stripe.
@@ -117,7 +117,7 @@ export class Scrubber {
     }
     this.maybeRepair();
     if (intervalMs > 0 && nowMs >= this.nextPassMs && this.pass === undefined) {
-      this.begin(GENTLE_BYTES_PER_SECOND);
+      this.begin(BACKGROUND_BYTES_PER_SECOND);
     }
   }
 
@@ -144,9 +144,9 @@ export class Scrubber {
   private async driveHandler(pass: Pass, work: readonly StripeToCheck[]): Promise<ScrubProgress> {
     try {
       let left = work;
-      for (let look = 1; left.length > 0 && !this.stopped; look++) {
-        if (look > 1) await this.pause(AGAIN_MS);
-        left = await this.checkAll(pass, left, look < LOOKS ? MAX_SECOND_LOOKS : 0);
+      for (let attempt = 1; left.length > 0 && !this.stopped; attempt++) {
+        if (attempt > 1) await this.pause(AGAIN_MS);
+        left = await this.checkAll(pass, left, attempt < MAX_CHECKS ? MAX_RECHECKS : 0);
       }
     } finally {
       this.pass = undefined;
@@ -167,7 +167,7 @@ export class Scrubber {
     const left: StripeToCheck[] = [];
     let dueMs = scheduler.nowMs();
     for (const { group, stripe, mended } of work) {
-      while (pass.bytesPerSecond === GENTLE_BYTES_PER_SECOND && group.isBusy && !this.stopped) {
+      while (pass.bytesPerSecond === BACKGROUND_BYTES_PER_SECOND && group.isBusy && !this.stopped) {
         await this.pause(BUSY_PAUSE_MS);
       }
       if (this.stopped) return [];

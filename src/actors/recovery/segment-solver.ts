@@ -80,7 +80,7 @@ export class SegmentSolver {
       if (found === undefined) continue;
       if (found.checksum === checksum) return found.target.subarray(0, length);
       tried.wrong.add(plan.name);
-      const givers = view.giversOf(plan, wanted);
+      const givers = view.donorsOf(plan, wanted);
       logger.warn(
         { group, position, stripe: number, plan: plan.name, givers: givers.join(' ') },
         'a rebuilt segment failed its checksum: a shard is corrupt',

@@ -139,7 +139,7 @@ export class ShardFetcher {
     try {
       askNext(startedAtMs);
       for (;;) {
-        view.takeNews();
+        view.takeUpdate();
         const result = await attempt();
         if (result !== undefined) return result;
         const nowMs = scheduler.nowMs();
@@ -148,7 +148,7 @@ export class ShardFetcher {
         if (leftMs <= 0 || this.stopped) return undefined;
         if (answers >= askedCount || nowMs >= nextWaveMs) askNext(nowMs);
         const waitMs = waves.length > 0 ? Math.min(leftMs, nextWaveMs - nowMs) : leftMs;
-        if (!view.takeNews()) await this.wokenWithin(question, waitMs);
+        if (!view.takeUpdate()) await this.wokenWithin(question, waitMs);
       }
     } finally {
       this.questions.delete(requestId);

@@ -36,7 +36,7 @@ export class ShardSet {
   private readonly buffers: ShardBuffers;
   /** All buffers taken from `buffers`. */
   private taken: Uint8Array[] = [];
-  private hasNews = false;
+  private hasUpdate = false;
 
   /**
    * @param own The shards of this node, `self`. They are copied.
@@ -74,7 +74,7 @@ export class ShardSet {
     if (isUsable && !this.parities.some(({ index }) => index === parity.index)) {
       this.parities.push({ ...parity, bytes: this.copy(parity.bytes), giver, isCurrent });
     }
-    this.hasNews = true;
+    this.hasUpdate = true;
   }
 
   /**
@@ -88,10 +88,10 @@ export class ShardSet {
   }
 
   /** Returns whether a shard has arrived since the last call. */
-  takeNews(): boolean {
-    const { hasNews } = this;
-    this.hasNews = false;
-    return hasNews;
+  takeUpdate(): boolean {
+    const { hasUpdate } = this;
+    this.hasUpdate = false;
+    return hasUpdate;
   }
 
   /** Returns the raw bytes of a segment if some node has supplied them. They are borrowed. */
@@ -116,7 +116,7 @@ export class ShardSet {
   }
 
   /** Returns the nodes that supplied the shards used by a plan made from `offers`. */
-  giversOf(plan: RebuildPlan, wanted: NamedSegment): NodeId[] {
+  donorsOf(plan: RebuildPlan, wanted: NamedSegment): NodeId[] {
     const segments = plan.type === 'copy' ? [wanted] : plan.data;
     const parities = plan.type === 'copy' ? [] : plan.parities;
     const givers = [

@@ -61,7 +61,7 @@ interface Gathered {
 }
 
 /** The maximum number of attempts for a shard whose contributions change during the check. */
-const MAX_LOOKS = 4;
+const MAX_CHECKS = 4;
 
 export class StripeCheck {
   private readonly deps: StripeCheckDeps;
@@ -159,7 +159,7 @@ export class StripeCheck {
   private async checkParity(stripe: number): Promise<Finding> {
     const { replica } = this.deps;
     const { parity } = replica;
-    for (let look = 0; look < MAX_LOOKS && parity !== undefined && replica.isInSync; look++) {
+    for (let attempt = 0; attempt < MAX_CHECKS && parity !== undefined && replica.isInSync; attempt++) {
       const contributions = parity.contributions(stripe);
       const finding = await this.gather(stripe, contributions, (gathered) => {
         if (!sameContributions(contributions, parity.contributions(stripe))) return undefined;

@@ -6,7 +6,7 @@
  */
 
 /** The number of consecutive iterations with a single read after which the thread flushes immediately. */
-const LONE_TURNS = 3;
+const LONE_ITERATIONS = 3;
 /** The number of reads flushed immediately before the thread tries waiting again. */
 const READS_AT_ONCE = 32;
 /**
@@ -63,7 +63,7 @@ export class FlushPolicy {
 
   private readonly onIterationEnd = (): void => {
     this.loneIterations = this.gathered === 0 ? this.loneIterations + 1 : 0;
-    this.readsAtOnce = this.loneIterations >= LONE_TURNS ? READS_AT_ONCE : 0;
+    this.readsAtOnce = this.loneIterations >= LONE_ITERATIONS ? READS_AT_ONCE : 0;
     this.run();
   };
 

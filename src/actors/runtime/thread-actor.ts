@@ -18,7 +18,7 @@ import {
   type ThreadHost,
   type ThreadPost,
   type ThreadStart,
-  type Told,
+  type MailboxMessage,
 } from './thread-host.js';
 import { decodeError } from './wire-error.js';
 
@@ -68,8 +68,8 @@ const YOUNG_GENERATION_MIB = 3;
 const START_MS = 300_000;
 
 /** This many one-way messages, and this many bytes, may remain charged to the mailbox after they have been handled. */
-const PATIENT_MESSAGES = 8;
-const PATIENT_BYTES = 64 * 1024;
+const DEFERRABLE_MESSAGES = 8;
+const DEFERRABLE_BYTES = 64 * 1024;
 
 export class ThreadActor<A, Event = never> {
   readonly ref: ActorRef<A> = refTo<A>((method, args) => this.call(method, args));
@@ -81,7 +81,7 @@ export class ThreadActor<A, Event = never> {
   /** The calls that have been sent and not yet answered. */
   private readonly pending = new Set<Call>();
   /** The one-way messages not yet known to be handled, oldest first. */
-  private readonly told: { readonly weight: number; readonly onTaken: (() => void) | undefined }[] = [];
+  private readonly queued: { readonly weight: number; readonly onTaken: (() => void) | undefined }[] = [];
   private state: 'starting' | 'running' | 'stopping' | 'stopped' | 'failed' = 'starting';
   /** These callbacks settle the promise of `start`, and later that of `stop`. */
   private onReady: () => void = () => undefined;
@@ -148,8 +148,8 @@ export class ThreadActor<A, Event = never> {
     try {
       const args = [argument];
       const weight = this.mailbox.admit(this.deps.weigh?.(method, args) ?? 0);
-      const isAwaited = this.told.push({ weight, onTaken }) >= PATIENT_MESSAGES || weight > PATIENT_BYTES;
-      this.port.postMessage([method, argument, isAwaited] satisfies Told, handedOver(args));
+      const isAwaited = this.queued.push({ weight, onTaken }) >= DEFERRABLE_MESSAGES || weight > DEFERRABLE_BYTES;
+      this.port.postMessage([method, argument, isAwaited] satisfies MailboxMessage, handedOver(args));
     } catch (error) {
       this.onEnded(error);
     }
@@ -160,7 +160,7 @@ export class ThreadActor<A, Event = never> {
    * awaited.
    */
   pendingMessages(): number {
-    return this.mailbox.pendingMessages - (this.told.length < PATIENT_MESSAGES ? this.told.length : 0);
+    return this.mailbox.pendingMessages - (this.queued.length < DEFERRABLE_MESSAGES ? this.queued.length : 0);
   }
 
   pendingBytes(): number {
@@ -220,7 +220,7 @@ export class ThreadActor<A, Event = never> {
         if (this.state === 'starting') this.state = 'running';
         return this.onReady();
       case 'events':
-        for (const { weight, onTaken } of this.told.splice(0, message.taken)) {
+        for (const { weight, onTaken } of this.queued.splice(0, message.taken)) {
           this.mailbox.release(weight);
           onTaken?.();
         }

@@ -48,7 +48,7 @@ export type ThreadPost =
   | { readonly post: 'failed'; readonly error: WireError };
 
 /** A one-way message to the actor. It uses the same port as calls, so that both stay in order. */
-export type Told = readonly [method: string, argument: unknown, isAwaited: boolean];
+export type MailboxMessage = readonly [method: string, argument: unknown, isAwaited: boolean];
 
 export function isThreadPost(message: unknown): message is ThreadPost {
   return typeof message === 'object' && message !== null && 'post' in message;
@@ -121,20 +121,20 @@ export function runActorThread<A extends object, Options, Event = never>(
       deliver: (method, args) => answer(actor, method, args),
       dispose: () => answer(actor, 'dispose', []),
     };
-    const take = (told: Told): void => {
+    const take = (queued: MailboxMessage): void => {
       try {
-        if (!hasFailed) call(actor, told[0], [told[1]]);
+        if (!hasFailed) call(actor, queued[0], [queued[1]]);
       } catch (error) {
         fail(error);
       }
       taken++;
-      if (!told[2]) return;
+      if (!queued[2]) return;
       isAwaited = true;
       gathering.add(flush);
     };
     expose(
       host,
-      sharedEndpoint(port, (message): message is Told => Array.isArray(message), take),
+      sharedEndpoint(port, (message): message is MailboxMessage => Array.isArray(message), take),
     );
     flush();
     post({ post: 'ready' });

@@ -15,7 +15,7 @@ import type { StagedKey } from './staged-key.js';
 
 /** A time slice costs about as much as fetching this many bytes. */
 const SLICE_BYTES = 128 * 1024;
-/** A run that has guessed goes on while it finds more to fetch, but a wrong guess may have put it in an endless loop. */
+/** A run that has guessed continues while it finds more to fetch, but a wrong guess may have put it in an endless loop. */
 const MAX_IDLE_SLICES = 16;
 const WAITS_FACTOR = 4;
 /** The approximate size of a record's header and index entry. */

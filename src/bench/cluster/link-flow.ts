@@ -19,7 +19,7 @@ export type LinkCondition =
 export const OPEN: LinkCondition = { type: 'open' };
 
 /** The number of bytes in flight on a slow link above which the sender gets backpressure. */
-const MAX_UNDER_WAY_BYTES = 1 << 20;
+const MAX_IN_FLIGHT_BYTES = 1 << 20;
 
 interface Chunk {
   readonly bytes: Buffer;
@@ -94,7 +94,7 @@ export class LinkFlow {
       this.bytesInFlight -= next.bytes.length;
       target.write(next.bytes);
     }
-    if (held || target.writableNeedDrain || this.bytesInFlight > MAX_UNDER_WAY_BYTES) source.pause();
+    if (held || target.writableNeedDrain || this.bytesInFlight > MAX_IN_FLIGHT_BYTES) source.pause();
     else source.resume();
     if (this.sourceHasEnded && !held && inProgress.length === 0) target.end();
   }

@@ -60,16 +60,16 @@ export class LinkProxies implements ClusterNetwork {
     return command;
   }
 
-  async open(places: readonly NodeAddresses[], pids: () => ReadonlyMap<string, number>): Promise<void> {
+  async open(addresses: readonly NodeAddresses[], pids: () => ReadonlyMap<string, number>): Promise<void> {
     this.pidsOf = pids;
-    for (const place of places) {
-      for (const port of [place.clientPort, place.controlPort, place.dataPort]) {
+    for (const address of addresses) {
+      for (const port of [address.clientPort, address.controlPort, address.dataPort]) {
         const server = createServer({ pauseOnConnect: true, allowHalfOpen: true }, (near) =>
-          this.accept(place, port, near),
+          this.accept(address, port, near),
         );
         await new Promise<void>((resolve, reject) => {
           server.once('error', reject);
-          server.listen({ host: place.advertisedHost, port }, resolve);
+          server.listen({ host: address.advertisedHost, port }, resolve);
         });
         this.servers.push(server);
       }

@@ -9,7 +9,7 @@ export interface ClusterNetwork {
    * Called once, before the first node starts.
    * @param pids Returns the process ids of the running nodes, by node id.
    */
-  open(places: readonly NodeAddresses[], pids: () => ReadonlyMap<string, number>): Promise<void>;
+  open(addresses: readonly NodeAddresses[], pids: () => ReadonlyMap<string, number>): Promise<void>;
   /** Returns the command line that starts a node at its location in the network. */
   commandAt(nodeId: string, command: readonly string[]): readonly string[];
   /** Sets the condition for all further traffic from `from` to `to`, whichever side opened the connection. */

@@ -41,7 +41,7 @@ export interface SpawnOptions {
 
 export class SpawnedCluster {
   readonly shape: ClusterShape;
-  private readonly places: readonly NodeAddresses[];
+  private readonly addresses: readonly NodeAddresses[];
   private readonly folder = makeTemporaryFolder('bench');
   private readonly processes = new Map<string, NodeProcess>();
   private readonly paused = new Set<string>();
@@ -52,9 +52,9 @@ export class SpawnedCluster {
   private readonly flags: readonly string[];
   private stopping = false;
 
-  private constructor(shape: ClusterShape, places: readonly NodeAddresses[], options: SpawnOptions) {
+  private constructor(shape: ClusterShape, addresses: readonly NodeAddresses[], options: SpawnOptions) {
     this.shape = shape;
-    this.places = places;
+    this.addresses = addresses;
     this.givenNetwork = options.network;
     this.supervised = options.supervised === true;
     this.logFolder = options.logFolder ?? this.folder;
@@ -66,16 +66,16 @@ export class SpawnedCluster {
   static async start(shape: ClusterShape, options: SpawnOptions = {}): Promise<SpawnedCluster> {
     const { network, signal } = options;
     const ports = await freePorts(5 * shape.nodes);
-    const places = Array.from({ length: shape.nodes }, (_, i): NodeAddresses => {
+    const addresses = Array.from({ length: shape.nodes }, (_, i): NodeAddresses => {
       const [clientPort = 0, controlPort = 0, dataPort = 0, redisPort = 0, redisClusterPort = 0] = ports.slice(5 * i);
       const hosts = network?.hostsOf(i + 1) ?? { host: '127.0.0.1', advertisedHost: '127.0.0.1' };
       const ofRedis = { redisPort, redisClusterPort };
       return { nodeId: `n${i + 1}`, ...hosts, clientPort, controlPort, dataPort, ...ofRedis };
     });
-    const cluster = new SpawnedCluster(shape, places, options);
+    const cluster = new SpawnedCluster(shape, addresses, options);
     try {
-      await network?.open(places, () => cluster.pids);
-      for (const { nodeId } of places) cluster.startNode(nodeId);
+      await network?.open(addresses, () => cluster.pids);
+      for (const { nodeId } of addresses) cluster.startNode(nodeId);
       await cluster.untilWhole(START_TIMEOUT_MS, signal);
     } catch (error) {
       await cluster.stop();
@@ -85,21 +85,21 @@ export class SpawnedCluster {
   }
 
   get nodeIds(): string[] {
-    return this.places.map(({ nodeId }) => nodeId);
+    return this.addresses.map(({ nodeId }) => nodeId);
   }
 
   /** The client addresses of all nodes, whether up or down. */
   get endpoints(): string[] {
-    return this.places.map(({ advertisedHost, clientPort }) => `${advertisedHost}:${clientPort}`);
+    return this.addresses.map(({ advertisedHost, clientPort }) => `${advertisedHost}:${clientPort}`);
   }
 
   get redisEndpoints(): string[] {
-    return this.places.map(({ host, redisPort }) => `${host}:${redisPort}`);
+    return this.addresses.map(({ host, redisPort }) => `${host}:${redisPort}`);
   }
 
   /** The addresses for Redis Cluster clients. */
   get redisClusterEndpoints(): string[] {
-    return this.places.map(({ host, redisClusterPort }) => `${host}:${redisClusterPort}`);
+    return this.addresses.map(({ host, redisClusterPort }) => `${host}:${redisClusterPort}`);
   }
 
   /** The process ids of the running nodes, by node id. */
@@ -159,7 +159,7 @@ export class SpawnedCluster {
    * undefined if none responds.
    */
   async report(leftOut: ReadonlySet<string> = new Set()): Promise<ClusterReport | undefined> {
-    for (const [i, { nodeId }] of this.places.entries()) {
+    for (const [i, { nodeId }] of this.addresses.entries()) {
       if (this.processes.get(nodeId)?.running !== true || this.paused.has(nodeId) || leftOut.has(nodeId)) continue;
       try {
         return await fetchClusterReport(this.endpoints[i] ?? '', ASK_TIMEOUT_MS);
@@ -185,7 +185,7 @@ export class SpawnedCluster {
       const report = await this.report();
       if (
         report !== undefined &&
-        report.nodes.length === this.places.length &&
+        report.nodes.length === this.addresses.length &&
         isFullyRedundant(report, committedIn(before))
       )
         return report;
@@ -217,11 +217,11 @@ export class SpawnedCluster {
    * Starts a stopped node on its existing data. Throws INVALID_ARGUMENT for a node that is not part of this cluster.
    */
   startNode(nodeId: string): void {
-    const place = this.places.find((known) => known.nodeId === nodeId);
-    if (place === undefined) throw new DcacheError('INVALID_ARGUMENT', `${nodeId} was not started here`);
+    const address = this.addresses.find((known) => known.nodeId === nodeId);
+    if (address === undefined) throw new DcacheError('INVALID_ARGUMENT', `${nodeId} was not started here`);
     const data = join(this.folder, nodeId);
     mkdirSync(data, { recursive: true });
-    const command = [process.execPath, DCACHE, 'node', 'start', ...this.flagsOf(place, data), ...this.flags];
+    const command = [process.execPath, DCACHE, 'node', 'start', ...this.flagsOf(address, data), ...this.flags];
     const env = this.supervised ? { DCACHE_SUPERVISED: '1' } : {};
     const logFile = join(this.logFolder, `${nodeId}.log`);
     const placed = this.givenNetwork?.commandAt(nodeId, command) ?? command;
@@ -239,7 +239,7 @@ export class SpawnedCluster {
 
   private flagsOf({ nodeId, host, advertisedHost, ...ports }: NodeAddresses, data: string): string[] {
     const { mode, code } = this.shape;
-    const peers = this.places.map((peer) => `${peer.nodeId}=${peer.advertisedHost}:${peer.controlPort}`).join(',');
+    const peers = this.addresses.map((peer) => `${peer.nodeId}=${peer.advertisedHost}:${peer.controlPort}`).join(',');
     const flags = {
       mode,
       id: nodeId,

@@ -37,7 +37,7 @@ export interface ComparePlan {
 }
 
 export interface CompareEvents {
-  readonly say: (line: string) => void;
+  readonly print: (line: string) => void;
   readonly onProgress: (done: number, total: number, note: string) => void;
 }
 
@@ -70,11 +70,11 @@ export async function compare(plan: ComparePlan, events: CompareEvents, signal: 
     const values = new Values(plan.workload.valueBytes);
     const loaded: Loaded[] = [];
     for (const system of plan.systems) {
-      events.say(`starting ${system}`);
+      events.print(`starting ${system}`);
       const contender = await start(system, plan, signal);
       contenders.push(contender);
       const emptyResident = residentBytesOf(contender.pids);
-      events.say(`loading ${plan.workload.keys} keys into ${contender.name}`);
+      events.print(`loading ${plan.workload.keys} keys into ${contender.name}`);
       await load(contender, plan.workload, values, signal);
       await pause(SETTLE_MS, signal);
       const held = await contender.heldBytes();
@@ -82,7 +82,7 @@ export async function compare(plan: ComparePlan, events: CompareEvents, signal: 
       loaded.push({ contender, system, heldBytes: held, grownBytes: grown });
     }
     const scenarios = loaded.map(({ contender }) => scenarioOf(contender, plan, values));
-    events.say(`warming up for ${plan.warmUpMs / 1000} s each`);
+    events.print(`warming up for ${plan.warmUpMs / 1000} s each`);
     let turn = 0;
     const results = await measureRounds(scenarios, { ...plan, signal }, (round, { system }) =>
       events.onProgress(turn++, plan.rounds * scenarios.length, `round ${round} of ${plan.rounds}: ${system}`),

@@ -73,7 +73,7 @@ export async function runDemo(values: number, events: DemoEvents, signal: AbortS
       `They form an RS(${CODE.k},${CODE.m}) cluster: any ${CODE.k} of the ${CODE.k + CODE.m} nodes can serve ` +
         'and rebuild all data.',
     );
-    return await new Story(cluster, client, events, signal).tell(values);
+    return await new Story(cluster, client, events, signal).report(values);
   } finally {
     await client.close();
     await cluster.stop();
@@ -94,7 +94,7 @@ class Story {
     this.signal = signal;
   }
 
-  async tell(values: number): Promise<DemoResult> {
+  async report(values: number): Promise<DemoResult> {
     const { events } = this;
     const more = Math.max(1, Math.floor(values / 10));
 
@@ -223,10 +223,10 @@ class Story {
 
 /** Counts the shard positions, and those that are in sync for the incarnations listed in the report. */
 function shardCountsOf(report: ClusterReport | undefined): { readonly inSync: number; readonly places: number } {
-  const lifeOf = new Map(report?.nodes.map(({ nodeId, ecc }) => [nodeId, ecc?.incarnation]));
+  const incarnationByNode = new Map(report?.nodes.map(({ nodeId, ecc }) => [nodeId, ecc?.incarnation]));
   const positions = report?.map?.groups.flatMap((group) => group.positions) ?? [];
   const inSync = positions.filter(
-    ({ state, holder, incarnation }) => state === 'in-sync' && lifeOf.get(holder) === incarnation,
+    ({ state, holder, incarnation }) => state === 'in-sync' && incarnationByNode.get(holder) === incarnation,
   );
   return { inSync: inSync.length, places: positions.length };
 }

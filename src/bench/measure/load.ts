@@ -44,7 +44,7 @@ export async function closedLoop(clients: number, { endsAtMs, signal }: Span, se
  * The maximum number of requests in flight in the open loop. Further requests that fall due wait, and the wait counts
  * towards their latency.
  */
-const MAX_UNDER_WAY = 16_384;
+const MAX_IN_FLIGHT = 16_384;
 /** The resolution of Node's timers. */
 const TICK_MS = 1;
 
@@ -67,21 +67,21 @@ export async function openLoop(
   const dueMs = (n: number): number => startsAtMs + (n * 1000) / perSecond;
   let sent = 0;
   let inProgress = 0;
-  let onAllOver: () => void = () => undefined;
-  const allOver = new Promise<void>((resolve) => (onAllOver = resolve));
+  let onAllDone: () => void = () => undefined;
+  const allDone = new Promise<void>((resolve) => (onAllDone = resolve));
   const isOver = (): boolean => sent >= total || signal?.aborted === true;
   const sendDue = (): void => {
     const nowMs = performance.now();
-    while (!isOver() && inProgress < MAX_UNDER_WAY && dueMs(sent) <= nowMs) {
+    while (!isOver() && inProgress < MAX_IN_FLIGHT && dueMs(sent) <= nowMs) {
       inProgress++;
       void send(dueMs(sent++)).then(() => {
         inProgress--;
-        if (inProgress === 0 && isOver()) onAllOver();
+        if (inProgress === 0 && isOver()) onAllDone();
       });
     }
     if (!isOver()) setTimeout(sendDue, Math.max(TICK_MS, Math.min(TICK_MS * 100, dueMs(sent) - nowMs)));
-    else if (inProgress === 0) onAllOver();
+    else if (inProgress === 0) onAllDone();
   };
   sendDue();
-  await allOver;
+  await allDone;
 }

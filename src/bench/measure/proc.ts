@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { processResidentBytes } from '../../system/resident-memory.js';
 
 /** The clock ticks per second that Linux reports to user space on every platform that Node supports. */
-const TICKS_A_SECOND = 100;
+const TICKS_PER_SECOND = 100;
 /**
  * Field indexes in /proc/PID/stat, counted after the process name, which is in parentheses and may contain any
  * character.
@@ -18,7 +18,7 @@ export function cpuSecondsOf(pids: readonly number[]): number {
   return pids.reduce((sum, pid) => {
     const stat = read(pid, 'stat');
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-    return sum + (Number(fields[UTIME] ?? 0) + Number(fields[STIME] ?? 0)) / TICKS_A_SECOND;
+    return sum + (Number(fields[UTIME] ?? 0) + Number(fields[STIME] ?? 0)) / TICKS_PER_SECOND;
   }, 0);
 }
 

@@ -86,20 +86,20 @@ export class EtcdCluster implements Contender {
 
   private async startNodes(nodes: number, signal: AbortSignal): Promise<void> {
     const ports = await freePorts(2 * nodes);
-    const places = Array.from({ length: nodes }, (_, i) => ({
+    const addresses = Array.from({ length: nodes }, (_, i) => ({
       name: `etcd${i + 1}`,
       client: `127.0.0.1:${ports[2 * i]}`,
       peer: `http://127.0.0.1:${ports[2 * i + 1]}`,
     }));
-    const members = places.map(({ name, peer }) => `${name}=${peer}`).join(',');
-    this.nodes = places.map(({ name, client, peer }) => {
+    const members = addresses.map(({ name, peer }) => `${name}=${peer}`).join(',');
+    this.nodes = addresses.map(({ name, client, peer }) => {
       const data = ['--name', name, '--data-dir', join(this.folder, name), '--log-level', 'error'];
       const quota = ['--quota-backend-bytes', String(QUOTA_BYTES)];
       const clients = ['--listen-client-urls', `http://${client}`, '--advertise-client-urls', `http://${client}`];
       const peers = ['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer, '--initial-cluster', members];
       return new NodeProcess(name, ['etcd', ...data, ...quota, ...clients, ...peers], join(this.folder, `${name}.log`));
     });
-    this.channels = places.map(({ client }) => openEtcdChannel(client));
+    this.channels = addresses.map(({ client }) => openEtcdChannel(client));
     this.leader = await untilReady('etcd', signal, () => findLeader(this.channels));
     this.emptyBytes = await untilReady('etcd', signal, () => this.databaseBytes());
   }

@@ -136,9 +136,9 @@ export async function startRedisServers(
   const processes = ports.map((port) => {
     const listener =
       tls === undefined ? ['--port', String(port)] : ['--port', '0', '--tls-port', String(port), ...flagsOf(tls)];
-    const place = [...listener, '--bind', '127.0.0.1', '--dir', folder];
+    const listenFlags = [...listener, '--bind', '127.0.0.1', '--dir', folder];
     const role = port === primaryPort ? ofPrimary : ['--replicaof', '127.0.0.1', String(primaryPort)];
-    const command = [program, ...place, ...MEMORY_ONLY, ...role];
+    const command = [program, ...listenFlags, ...MEMORY_ONLY, ...role];
     return new NodeProcess(`redis on ${port}`, command, join(folder, `${port}.log`));
   });
   const stop = async (): Promise<void> => {

@@ -39,7 +39,7 @@ export async function execute(
 
 const BATCH_BYTES = 1024 * 1024;
 const MAX_BATCH = 256;
-const BATCHES_UNDER_WAY = 4;
+const BATCHES_IN_FLIGHT = 4;
 
 /**
  * Runs `work` for the numbers from 0 up to but excluding `count`, in batches sized so that items of `bytes` bytes each
@@ -64,5 +64,5 @@ export async function inBatches(
       onProgress(done);
     }
   };
-  await Promise.all(Array.from({ length: BATCHES_UNDER_WAY }, lane));
+  await Promise.all(Array.from({ length: BATCHES_IN_FLIGHT }, lane));
 }

@@ -26,33 +26,33 @@ export default class Demo extends BaseCommand {
     // The import is lazy, so that other commands start faster.
     const { runDemo } = await import('../../bench/demo/demo.js');
     const { untilStopped } = await import('../../bench/run/stop-signals.js');
-    const teller = new Teller((line) => this.advise(line), await progressMaker(!this.jsonEnabled()));
+    const printer = new DemoPrinter((line) => this.advise(line), await progressMaker(!this.jsonEnabled()));
     try {
-      return await untilStopped((signal) => runDemo(values, teller, signal)).then((result) => {
-        teller.onFact('The nodes are stopped and their data removed. To start your own cluster: dcache cluster start');
+      return await untilStopped((signal) => runDemo(values, printer, signal)).then((result) => {
+        printer.onFact('The nodes are stopped and their data removed. To start your own cluster: dcache cluster start');
         return result;
       });
     } finally {
-      teller.stop();
+      printer.stop();
     }
   }
 }
 
 /** Prints the chapters as numbered lines, each with a progress bar while it runs. */
-class Teller implements DemoEvents {
-  private readonly say: (line: string) => void;
+class DemoPrinter implements DemoEvents {
+  private readonly print: (line: string) => void;
   private readonly start: (total: number) => Progress;
   private chapter = 0;
   private bar: Progress | undefined;
 
-  constructor(say: (line: string) => void, start: (total: number) => Progress) {
-    this.say = say;
+  constructor(print: (line: string) => void, start: (total: number) => Progress) {
+    this.print = print;
     this.start = start;
   }
 
   readonly onChapter = (title: string): void => {
     this.stop();
-    this.say(`${this.chapter === 0 ? '' : '\n'}${++this.chapter}. ${title}`);
+    this.print(`${this.chapter === 0 ? '' : '\n'}${++this.chapter}. ${title}`);
   };
 
   readonly onProgress = (done: number, total: number, note: string): void => {
@@ -62,7 +62,7 @@ class Teller implements DemoEvents {
 
   readonly onFact = (fact: string): void => {
     this.stop();
-    this.say(`   ${fact}`);
+    this.print(`   ${fact}`);
   };
 
   readonly onLoaded = ({ heldBytes, replicatedBytes, copies, payloadBytes }: DemoMemory): void => {

@@ -72,8 +72,8 @@ export function checkOwnCertificate(pem: string | Uint8Array, nowMs: number): Fi
   if (daysLeft < 0) return problem(check, `it expired on ${validTo}`, RENEW);
   const flaw = flawOf(Buffer.from(pem), nowMs);
   if (flaw !== undefined) return problem(check, `it ${flaw}`, RENEW);
-  const told = `${subject.replaceAll('\n', ', ')}: ${lasts(daysLeft)}`;
-  return daysLeft < SOON_DAYS ? warning(check, told, RENEW) : ok(check, told);
+  const detail = `${subject.replaceAll('\n', ', ')}: ${lasts(daysLeft)}`;
+  return daysLeft < SOON_DAYS ? warning(check, detail, RENEW) : ok(check, detail);
 }
 
 function lasts(days: number): string {

@@ -43,11 +43,11 @@ export async function checkCluster(
   if (first === undefined && guarded.length > 0) return guarded;
   if (first === undefined) return named ? found : [nothingRuns(endpoints)];
   const report = await probe.clusterReport(first);
-  const told = found
+  const lines = found
     .filter((_, i) => named || isUsed(endpoints[i], report))
     .map((finding) => (isDown(finding, report) ? { ...finding, fix: 'start it, as shown below' } : finding));
   const [clocks, certificates] = await Promise.all([checkClocks(report, probe), checkCertificates(report, probe)]);
-  return [...told, checkService(report), ...checkSettings(report), ...checkStop(report), ...clocks, ...certificates];
+  return [...lines, checkService(report), ...checkSettings(report), ...checkStop(report), ...clocks, ...certificates];
 }
 
 /** Returns a single finding, instead of one for each node of the default layout. */

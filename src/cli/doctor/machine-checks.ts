@@ -19,7 +19,7 @@ import type { MachineLimits } from '../../system/machine-limits.js';
 
 const require = createRequire(import.meta.url);
 /** Less free space than this on the log's disk causes a warning. */
-const LITTLE_ROOM_BYTES = 1024 ** 3;
+const LOW_DISK_BYTES = 1024 ** 3;
 const FEW_CLIENTS = 1_000;
 /** Earlier Node releases no longer receive security fixes. */
 const RECOMMENDED_NODE = 22;
@@ -111,11 +111,13 @@ const REMOTE: Readonly<Record<number, string>> = {
 /**
  * Checks the data directory without changing anything.
  * @param folder Need not exist yet, in which case its nearest existing ancestor is checked.
- * @param look Returns the statistics of a file system.
+ * @param statFileSystem Returns the statistics of a file system.
  */
 export async function checkDataFolder(
   folder: string,
-  look: (path: string) => Promise<Pick<StatsFs, 'type' | 'bavail' | 'bsize'> & { readonly frsize?: number }> = statfs,
+  statFileSystem: (
+    path: string,
+  ) => Promise<Pick<StatsFs, 'type' | 'bavail' | 'bsize'> & { readonly frsize?: number }> = statfs,
 ): Promise<Finding> {
   const check = 'data directory';
   const path = resolve(folder);
@@ -123,17 +125,17 @@ export async function checkDataFolder(
     const existing = await nearestExisting(path);
     if (!(await stat(existing)).isDirectory()) throw new Error(`${existing} is a file`);
     await access(existing, constants.R_OK | constants.W_OK | constants.X_OK);
-    const fileSystem = await look(existing);
+    const fileSystem = await statFileSystem(existing);
     const remote = REMOTE[fileSystem.type >>> 0];
     if (remote !== undefined) {
       const message = `${path} is on ${remote}: the log needs a local disk, or a volume that only this machine mounts`;
       return problem(check, message, 'choose another with --data-dir');
     }
-    const room = `${path}, ${presentBytes(freeBytesIn(fileSystem))} free`;
-    if (freeBytesIn(fileSystem) >= LITTLE_ROOM_BYTES) return ok(check, room);
+    const diskSummary = `${path}, ${presentBytes(freeBytesIn(fileSystem))} free`;
+    if (freeBytesIn(fileSystem) >= LOW_DISK_BYTES) return ok(check, diskSummary);
     return warning(
       check,
-      `low disk space: ${room}`,
+      `low disk space: ${diskSummary}`,
       `df -h ${existing}, and free some space or choose another directory with --data-dir`,
     );
   } catch (error) {

@@ -65,7 +65,7 @@ export function loadOf(flags: {
 }
 
 /** Checks that a flag is an integer within the range. Throws INVALID_ARGUMENT, naming the flag. */
-export function inRange(flag: string, value: number, least: number, most: number): number {
-  if (Number.isInteger(value) && value >= least && value <= most) return value;
-  throw new DcacheError('INVALID_ARGUMENT', `--${flag} is ${value}; it must be an integer from ${least} to ${most}`);
+export function inRange(flag: string, value: number, min: number, max: number): number {
+  if (Number.isInteger(value) && value >= min && value <= max) return value;
+  throw new DcacheError('INVALID_ARGUMENT', `--${flag} is ${value}; it must be an integer from ${min} to ${max}`);
 }

@@ -28,8 +28,8 @@ const ONE_RECORD_BYTES = 2_048;
 const BUCKET_OVERHEAD = 1.2;
 /** This many collections of each type and order of magnitude are fetched, to relate their sizes in Redis and dcache. */
 const SAMPLES = 20;
-const MOST_SAMPLE_BYTES = 4 * 1024 * 1024;
-const MOST_NAMED = 20;
+const MAX_SAMPLE_BYTES = 4 * 1024 * 1024;
+const MAX_NAMED = 20;
 /** Replicas, Sentinels and operators send these, not applications. */
 const ADMINISTRATIVE = new Set(
   'psync replicaof slaveof failover bgrewriteaof restore-asking shutdown debug'.split(' '),
@@ -103,7 +103,7 @@ export class SourceCheck {
     }
     for (const [type, count] of this.types)
       if (!isSupported(type)) problems.add(`${count} keys have the unsupported type ${type}`);
-    if (this.refusedKeys > MOST_NAMED) problems.add(`${this.refusedKeys - MOST_NAMED} more keys exceed a limit`);
+    if (this.refusedKeys > MAX_NAMED) problems.add(`${this.refusedKeys - MAX_NAMED} more keys exceed a limit`);
     for (const problem of redis.hidden.values()) problems.add(problem);
     let { bytes } = this;
     for (const each of this.classes.values())
@@ -169,7 +169,7 @@ export class SourceCheck {
         this.notes.add(`the estimate lacks keys of the type ${type}, whose size could not be read`);
       if (typeof size !== 'number' || !isSupported(type)) continue;
       const problem = problemOf(key, type === 'string' ? size : 0);
-      if (problem !== undefined && ++this.refusedKeys <= MOST_NAMED)
+      if (problem !== undefined && ++this.refusedKeys <= MAX_NAMED)
         this.problems.add(`"${presentLine(key.subarray(0, 60))}": ${problem}`);
       this.bytes += key.length + KEY_OVERHEAD_BYTES + (type === 'string' ? size : 0);
       if (type !== 'string') await this.measureCollection(connection, key, type, size);
@@ -186,7 +186,7 @@ export class SourceCheck {
     const sizes = this.classes.get(name) ?? { redisBytes: 0, samples: 0, sampledRedisBytes: 0, sampledBytes: 0 };
     this.classes.set(name, sizes);
     sizes.redisBytes += redisBytes;
-    if (sizes.samples === SAMPLES || redisBytes > MOST_SAMPLE_BYTES) return;
+    if (sizes.samples === SAMPLES || redisBytes > MAX_SAMPLE_BYTES) return;
     const [dump] = await connection.ask([['dumpBuffer', key]]);
     if (!Buffer.isBuffer(dump)) return;
     try {

@@ -19,7 +19,7 @@ import { StatusView } from './status-view.js';
 import { isTransient } from './target.js';
 
 /** The number of snapshots in a row that may fail to get dcache in sync. */
-const MOST_ATTEMPTS = 6;
+const MAX_ATTEMPTS = 6;
 const INCOMPLETE = 'dcache has an incomplete copy; repeat the migration with --replace';
 const SCAN_WARNING =
   'A scan is not a snapshot: keys that are written, renamed or deleted while it runs may be missing, outdated or left ' +
@@ -97,7 +97,7 @@ export async function copyFromRedis(source: RedisSource, options: ImportOptions)
           backoff.reset();
         }
         // After Ctrl-C the clients may have been switched, and a new snapshot would erase their writes.
-        if (attempts === MOST_ATTEMPTS || cutOver.signal.aborted)
+        if (attempts === MAX_ATTEMPTS || cutOver.signal.aborted)
           throw new DcacheError('UNREACHABLE', error.message, { cause: error });
         view.note(`${error.message}; starting again with a new snapshot`);
         attempt = begin();

@@ -19,7 +19,7 @@ import type { Target } from './target.js';
 
 const SETTING = 'pause-expiry';
 /** How long the cluster may be unavailable, which covers a failover. */
-const PATIENCE_MS = 60_000;
+const MAX_WAIT_MS = 60_000;
 
 export interface ReplayExpiry {
   /** Is set if the cluster cannot pause expiry. All times must then be converted with it. */
@@ -134,5 +134,5 @@ class PausedExpiry implements ReplayExpiry {
 }
 
 function retrying<Result>(attempt: () => Promise<Result>): Promise<Result> {
-  return new Retries(PATIENCE_MS, isTransient).run(attempt);
+  return new Retries(MAX_WAIT_MS, isTransient).run(attempt);
 }

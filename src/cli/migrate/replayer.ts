@@ -136,7 +136,7 @@ export class Replayer {
     const { target, onReply, shift } = this.deps;
     const nowMs = Date.now();
     const questions: Question[] = [];
-    const places = writes.map(({ database, args }, i) => {
+    const targets = writes.map(({ database, args }, i) => {
       if (database !== writes[i - 1]?.database) questions.push(['select', this.targetOf(database) ?? 0]);
       const form = clientFormOf(args);
       return questions.push(questionOf(shift === undefined ? form : rewriteExpiry(form, nowMs, shift))) - 1;
@@ -146,7 +146,7 @@ export class Replayer {
     // Unless the connection broke, the commands behind it have run in the wrong database.
     if (unselected instanceof Error && !(unselected instanceof DcacheError))
       throw new DcacheError('OUTCOME_UNKNOWN', `SELECT failed (${unselected.message}); start again with --replace`);
-    for (const [i, write] of writes.entries()) onReply(write, replies[places[i] ?? 0]);
+    for (const [i, write] of writes.entries()) onReply(write, replies[targets[i] ?? 0]);
   }
 }
 

@@ -8,7 +8,7 @@ import { connectionProblem, replyProblem } from '../redis-source/problems.js';
 
 /** This is Redis' own `repl-timeout`. A primary pings every ten seconds. */
 const SILENCE_MS = 60_000;
-const MOST_LINE_BYTES = 64 * 1024;
+const MAX_LINE_BYTES = 64 * 1024;
 
 /** The server does not accept replicas, or not with this user. */
 export class PsyncDenied extends DcacheError {
@@ -129,7 +129,7 @@ export class ReplicaSocket {
 
   /** Skips the empty lines that a primary sends while it prepares the snapshot. */
   private async line(): Promise<string> {
-    for (let text = ''; text.length < MOST_LINE_BYTES;) {
+    for (let text = ''; text.length < MAX_LINE_BYTES;) {
       const chunk = await this.read();
       const end = chunk.indexOf('\n');
       text += chunk.toString('latin1', 0, end < 0 ? chunk.length : end);

@@ -17,7 +17,7 @@ const POLL_MS = 50;
 const TOPOLOGY_MS = 2_000;
 /** At the cut-over, the source must have no writes for this long. */
 const QUIET_MS = 200;
-const CUT_OVER_PATIENCE_MS = 60_000;
+const CUTOVER_TIMEOUT_MS = 60_000;
 
 export type Status =
   | { readonly phase: 'loading'; readonly keys: number }
@@ -177,7 +177,7 @@ export class Replication {
   /** Waits until dcache has all that the source has at a time. */
   private async drain(atMs: number, phase: () => 'in sync' | 'catching up'): Promise<void> {
     while (this.appliedUpToMs < atMs || this.staleKeys > 0) {
-      if (performance.now() > atMs + CUT_OVER_PATIENCE_MS)
+      if (performance.now() > atMs + CUTOVER_TIMEOUT_MS)
         throw new DcacheError(
           'OUTCOME_UNKNOWN',
           'the last writes of the source did not arrive within a minute; do not switch the clients',

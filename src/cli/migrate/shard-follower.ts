@@ -13,7 +13,7 @@ import { isTransient } from './target.js';
 
 /** A follower with less lag has caught up. */
 export const CAUGHT_UP_MS = 1_000;
-const KEYS_A_REPAIR = 500;
+const KEYS_PER_REPAIR = 500;
 /** A write with an unknown outcome may still be on its way for this long, and must not land on a repaired key. */
 const SETTLE_MS = 2_000;
 const SETS_EXPIRY = /^h?(?:p?expire(?:at)?|persist)$/;
@@ -80,7 +80,7 @@ export class ShardFollower {
         const atMs = performance.now();
         this.samples.push({ atMs, offset: offsetIn(await source.askOne(['role'])) });
         if (this.copies.length === 0 && atMs > this.failedAtMs + SETTLE_MS)
-          this.copies = await fetchCopies(source, this.stale.oldest(KEYS_A_REPAIR));
+          this.copies = await fetchCopies(source, this.stale.oldest(KEYS_PER_REPAIR));
       } catch (error) {
         if (!isTransient(error)) throw error;
         this.disconnect();

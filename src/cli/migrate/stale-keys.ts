@@ -9,7 +9,7 @@ import { ResyncNeeded } from './replica-link.js';
 import { databasesOf, keysOf, type SourceKey, type Write } from './replayer.js';
 
 /** Beyond this, a new snapshot is cheaper. */
-const MOST_KEYS = 500_000;
+const MAX_KEYS = 500_000;
 
 const idOf = ({ database, key }: SourceKey): string => `${database}:${key.toString('latin1')}`;
 
@@ -23,7 +23,7 @@ export class StaleKeys {
   add(keys: readonly SourceKey[]): void {
     // The copy keeps the stream's buffer from being retained.
     for (const each of keys) this.keys.set(idOf(each), { database: each.database, key: Buffer.from(each.key) });
-    if (this.size > MOST_KEYS) throw new ResyncNeeded('too many writes have failed');
+    if (this.size > MAX_KEYS) throw new ResyncNeeded('too many writes have failed');
   }
 
   onApplied(write: Write): void {

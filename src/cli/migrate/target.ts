@@ -11,7 +11,7 @@ import { Retries } from '../retries.js';
 import { type Serial, serial } from './serial.js';
 
 /** How long the cluster may be unavailable, which covers a failover. */
-const PATIENCE_MS = 60_000;
+const MAX_WAIT_MS = 60_000;
 
 /** Returns whether a reply reports a failure of the cluster, rather than a problem with the command. */
 export function isTransient(reply: unknown): reply is Error {
@@ -102,12 +102,12 @@ export class Target {
     return RedisConnection.open(
       { host, port, isTls: tls !== false, user, password, database: undefined },
       parseDuration('timeout', this.flags.timeout),
-      { tls: typeof tls === 'object' ? tlsOptions(tls)() : {}, silenceMs: PATIENCE_MS / 2 },
+      { tls: typeof tls === 'object' ? tlsOptions(tls)() : {}, silenceMs: MAX_WAIT_MS / 2 },
     );
   }
 }
 
 /** Calls share no progress, because a new connection says nothing about whether its commands will succeed. */
 function retrying<Result>(attempt: () => Promise<Result>): Promise<Result> {
-  return new Retries(PATIENCE_MS, isTransient).run(attempt);
+  return new Retries(MAX_WAIT_MS, isTransient).run(attempt);
 }

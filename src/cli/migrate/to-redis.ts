@@ -15,7 +15,7 @@ import type { Primaries } from '../redis-source/primaries.js';
 const BATCH_KEYS = 2_000;
 const BATCH_BYTES = 4 * 1024 * 1024;
 /** This is Redis' default `proto-max-bulk-len`, above which it closes the connection. */
-const MOST_PAYLOAD_BYTES = 512 * 1024 * 1024;
+const MAX_PAYLOAD_BYTES = 512 * 1024 * 1024;
 /** A server refuses a payload of a later version than its own. Redis 5 has version 9. */
 const PAYLOAD_VERSIONS: Readonly<Record<RdbFormat, number>> = {
   redis7: 9,
@@ -127,7 +127,7 @@ function payloadOf(captured: CapturedKey, format: RdbFormat, form: BackLengths):
   let bytes = 0;
   for (const part of captured.encode(format, form)) {
     bytes += part.length;
-    if (bytes + 10 > MOST_PAYLOAD_BYTES) return undefined;
+    if (bytes + 10 > MAX_PAYLOAD_BYTES) return undefined;
     parts.push(part);
   }
   const payload = Buffer.concat(parts, bytes + 10);

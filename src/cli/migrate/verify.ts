@@ -10,7 +10,7 @@ import { replyProblem } from '../redis-source/problems.js';
 import { type AskAll, digestsOf, type KeyDigest } from './key-digests.js';
 import type { Target } from './target.js';
 
-const MOST_NAMED = 20;
+const MAX_NAMED = 20;
 /** Expiry times may differ by this much, because clocks do. */
 const EXPIRY_TOLERANCE_MS = 1_000;
 
@@ -98,7 +98,7 @@ export class Verifier {
   }
 
   private add(difference: Verdict['differences'][number]): void {
-    if (++this.verdict.different <= MOST_NAMED) this.verdict.differences.push(difference);
+    if (++this.verdict.different <= MAX_NAMED) this.verdict.differences.push(difference);
   }
 }
 

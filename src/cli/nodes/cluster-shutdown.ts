@@ -17,11 +17,11 @@ export class ClusterShutdown {
   private hasCleanExit = false;
   private readonly stopHandling: () => void;
 
-  constructor(say: (line: string) => void) {
+  constructor(print: (line: string) => void) {
     this.stopHandling = handleStopSignals({
       onStop: () => {
         this.isRequested = true;
-        say('stopping the nodes');
+        print('stopping the nodes');
         this.stopNodes();
       },
       onForce: () => {

@@ -40,7 +40,7 @@ export interface LocalClusterOptions {
   readonly nodeArguments?: readonly string[];
   /** The cluster secret among those arguments, without which a cluster that has users reports nothing. */
   readonly secretFile?: string | undefined;
-  readonly say: (line: string) => void;
+  readonly print: (line: string) => void;
 }
 
 /**
@@ -48,12 +48,12 @@ export interface LocalClusterOptions {
  * Rejects when the cluster cannot be started.
  */
 export async function runLocalCluster(options: LocalClusterOptions): Promise<string | undefined> {
-  const { say } = options;
+  const { print } = options;
   const shape = resolveShape(options);
   await refuseSecond(options);
   const running: SupervisedNode[] = [];
   // The handlers are installed first, because a signal that killed this process would orphan the nodes.
-  const shutdown = new ClusterShutdown(say);
+  const shutdown = new ClusterShutdown(print);
   let report: ClusterReport | undefined;
   try {
     for (let number = 1; number <= shape.nodes; number++) {
@@ -62,8 +62,8 @@ export async function runLocalCluster(options: LocalClusterOptions): Promise<str
       shutdown.add(node);
     }
     report = await untilServing(running, options);
-    say(statusTable(report, terminalWidth()));
-    say(nextSteps(describeStarted(report, running, shape), programName(), process.env));
+    print(statusTable(report, terminalWidth()));
+    print(nextSteps(describeStarted(report, running, shape), programName(), process.env));
   } catch (error) {
     if (!shutdown.isRequested) {
       shutdown.stopNodes();
@@ -74,7 +74,7 @@ export async function runLocalCluster(options: LocalClusterOptions): Promise<str
   for (const { nodeId, logFile, exited } of running) {
     void exited.then(({ how }) => {
       if (shutdown.isRequested || report === undefined) return;
-      say(
+      print(
         `${nodeId} ${how}; its log is ${logFile}. Start it again in another terminal: ${restartCommand(nodeId, report)}`,
       );
     });
@@ -84,7 +84,7 @@ export async function runLocalCluster(options: LocalClusterOptions): Promise<str
     const exits = unclean.map(({ nodeId, how }) => `${nodeId} ${how}`).join(', ');
     return `not all nodes have written their values: ${exits}. The values are lost unless enough other nodes have theirs; the logs are in ${join(options.dataDir, shape.mode)}`;
   }
-  if (shutdown.isRequested) say('stopped');
+  if (shutdown.isRequested) print('stopped');
   return undefined;
 }
 
@@ -137,7 +137,7 @@ function restartCommand(nodeId: string, report: ClusterReport): string {
 function startNodeProcess(
   number: number,
   shape: Shape,
-  { dataDir, logLevel, nodeArguments = [], say }: LocalClusterOptions,
+  { dataDir, logLevel, nodeArguments = [], print }: LocalClusterOptions,
 ): SupervisedNode {
   const { nodeId } = defaultNode(number);
   const folder = join(dataDir, shape.mode, nodeId);
@@ -145,7 +145,7 @@ function startNodeProcess(
   // Except for `cluster restart`, a node stays down, so that the operator can inspect its log.
   const restartAfterMs = ({ code }: NodeExit): number | undefined => {
     if (code !== EXIT_RESTART) return undefined;
-    say(`${nodeId} has exited and is restarting`);
+    print(`${nodeId} has exited and is restarting`);
     return 0;
   };
   const environment = sharedEnvironment(process.env);

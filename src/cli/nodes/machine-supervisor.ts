@@ -25,7 +25,7 @@ export interface MachineSupervisorDeps {
   readonly nodeIds: readonly string[];
   readonly spawn: (nodeId: string, supervision: Supervision) => WorkerProcess;
   readonly scheduler: Pick<Scheduler, 'nowMs' | 'after'>;
-  readonly say: (line: string) => void;
+  readonly print: (line: string) => void;
   /** Called once, when every worker has started. */
   readonly onStarted: () => void;
 }
@@ -120,14 +120,14 @@ export class MachineSupervisor {
     if (nowMs - worker.spawnedAtMs >= LONGEST_RESTART_MS) worker.backoffMs = 0;
     worker.backoffMs = Math.min(Math.max(2 * worker.backoffMs, FIRST_RESTART_MS), LONGEST_RESTART_MS);
     worker.spawnedAtMs = nowMs + worker.backoffMs;
-    this.deps.say(`worker ${worker.nodeId} ${how}; it restarts in ${worker.backoffMs} ms`);
+    this.deps.print(`worker ${worker.nodeId} ${how}; it restarts in ${worker.backoffMs} ms`);
     return worker.backoffMs;
   }
 
   private onFinalExit({ nodeId, heardAtMs }: Worker, { code, how }: NodeExit): void {
     if (code !== EXIT_OK && code !== EXIT_RESTART) {
       this.failure ??= code ?? (heardAtMs === undefined ? EXIT_CANNOT_START : EXIT_DATA);
-      this.deps.say(`worker ${nodeId} ${how}${this.reason === undefined ? '; stopping the other workers' : ''}`);
+      this.deps.print(`worker ${nodeId} ${how}${this.reason === undefined ? '; stopping the other workers' : ''}`);
     }
     if (this.reason === undefined) this.stop();
   }

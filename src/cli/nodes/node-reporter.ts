@@ -8,7 +8,7 @@ import { workerId } from '../../cluster/membership/machines.js';
 import type { NodeOptions } from '../../node/node-options.js';
 
 export interface NodeReporter {
-  say(line: string): void;
+  print(line: string): void;
   /** Reports why the node failed to start or has exited. */
   complain(failure: DcacheError): void;
   /** Resolves when everything has been written. */
@@ -28,7 +28,7 @@ export async function jsonReporter({
     fields: { node: id && workerId(id, worker) },
   });
   return {
-    say: (line) => logger.info({}, line),
+    print: (line) => logger.info({}, line),
     complain: ({ code, message }) => logger.fatal({ code }, message),
     close,
   };

@@ -41,7 +41,7 @@ export interface RestartDeps {
   readonly fetchReport: () => Promise<ClusterReport>;
   /** The dialer for connecting to the nodes to be restarted. */
   readonly dialer?: Dialer;
-  readonly tell: (event: RestartEvent) => void;
+  readonly onEvent: (event: RestartEvent) => void;
   /** The timeout per node, covering the waits before and after its restart. */
   readonly waitMs: number;
 }
@@ -68,58 +68,58 @@ export function restartOrder({ nodes }: ClusterReport, asked: readonly string[])
  * Restarts one node. Rejects with NOT_ENOUGH_NODES if the cluster cannot tolerate its absence or the node does not
  * return in time.
  */
-export async function restartOne(nodeId: string, { fetchReport, dialer, tell, waitMs }: RestartDeps): Promise<void> {
+export async function restartOne(nodeId: string, { fetchReport, dialer, onEvent, waitMs }: RestartDeps): Promise<void> {
   const startedAtMs = performance.now();
   const elapsedMs = (): number => Math.round(performance.now() - startedAtMs);
-  const look = (): Promise<ClusterReport | undefined> => unlessUnreachable(fetchReport());
+  const poll = (): Promise<ClusterReport | undefined> => unlessUnreachable(fetchReport());
   const check = (what: string): void => {
     if (elapsedMs() > waitMs) throw new DcacheError('NOT_ENOUGH_NODES', `${what} after ${Math.round(waitMs / 1000)} s`);
   };
 
-  const { node: before, report: seen } = await untilTolerable(nodeId, look, tell, check);
+  const { node: before, report: seen } = await untilTolerable(nodeId, poll, onEvent, check);
   if (before.supervised) {
     await restartNode(before.clientAddress, nodeId, ASK_TIMEOUT_MS, dialer).catch((error: unknown) => {
       // The node may have exited before it replied, which the next check detects.
       if (asDcacheError(error).outcome !== 'unknown') throw error;
     });
-    tell({ event: 'restarting', node: nodeId });
-  } else tell({ event: 'restart-it-now', node: nodeId, commands: commandsFor(before, seen) });
+    onEvent({ event: 'restarting', node: nodeId });
+  } else onEvent({ event: 'restart-it-now', node: nodeId, commands: commandsFor(before, seen) });
 
   let hasLeft = false;
   let lastDone = -1;
   let index: number | undefined;
   for (;;) {
     await pause(POLL_MS);
-    const report = await look();
+    const report = await poll();
     const node = report?.nodes.find((other) => other.nodeId === nodeId);
     check(hasLeft ? `${nodeId} is not back in sync` : `${nodeId} has not been restarted`);
     if (report === undefined || node === undefined) continue;
-    const isNewLife = node.up && !isSameIncarnation(before, node);
-    if (!hasLeft && (!node.up || isNewLife)) {
+    const isNewIncarnation = node.up && !isSameIncarnation(before, node);
+    if (!hasLeft && (!node.up || isNewIncarnation)) {
       hasLeft = true;
-      tell({ event: 'left', node: nodeId, elapsedMs: elapsedMs() });
+      onEvent({ event: 'left', node: nodeId, elapsedMs: elapsedMs() });
     }
-    if (!isNewLife) continue;
+    if (!isNewIncarnation) continue;
     // The cluster keeps advancing, so the target is its index when the node returned.
     index ??= Math.max(...report.nodes.map(({ applied }) => applied));
     const { done, total } = rejoinProgress(report, node, index);
-    if (done !== lastDone) tell({ event: 'returning', node: nodeId, done, total });
+    if (done !== lastDone) onEvent({ event: 'returning', node: nodeId, done, total });
     lastDone = done;
     if (isBack(report, node, index) && report.nodes.every((other) => isBack(report, other))) break;
   }
-  tell({ event: 'back', node: nodeId, elapsedMs: elapsedMs() });
+  onEvent({ event: 'back', node: nodeId, elapsedMs: elapsedMs() });
 }
 
 async function untilTolerable(
   nodeId: string,
-  look: () => Promise<ClusterReport | undefined>,
-  tell: (event: RestartEvent) => void,
+  poll: () => Promise<ClusterReport | undefined>,
+  onEvent: (event: RestartEvent) => void,
   check: (what: string) => void,
 ): Promise<{ readonly node: NodeReport; readonly report: ClusterReport }> {
-  let told = '';
+  let lastMessage = '';
   let finalSinceMs: number | undefined;
   for (;;) {
-    const report = await look();
+    const report = await poll();
     const node = report?.nodes.find((other) => other.nodeId === nodeId);
     if (report !== undefined && node !== undefined) {
       const problem = absenceProblem(report, nodeId);
@@ -132,8 +132,8 @@ async function untilTolerable(
           `the cluster cannot serve without ${nodeId} now: ${reason}; see \`dcache cluster status\``,
         );
       }
-      if (reason !== told) tell({ event: 'waiting', node: nodeId, reason });
-      told = reason;
+      if (reason !== lastMessage) onEvent({ event: 'waiting', node: nodeId, reason });
+      lastMessage = reason;
       check(`the cluster cannot serve without ${nodeId}: ${reason}`);
     } else check('no node of the cluster has replied');
     await pause(POLL_MS);

@@ -16,7 +16,7 @@ import { MachineSupervisor } from './machine-supervisor.js';
 import { SupervisedNode } from './supervised-node.js';
 import { workerEnvironment } from './worker-channel.js';
 
-type Say = (line: string) => void;
+type Print = (line: string) => void;
 
 /** A worker is replaced after this long without a heartbeat, or after this many times `--hang-ms` if that is longer. */
 const FROZEN_AFTER_MS = 15_000;
@@ -27,14 +27,14 @@ const FROZEN_AFTER_HANGS = 5;
  * reported once instead of by every worker.
  * @param flags The arguments from which `options` were parsed.
  */
-export async function runMachine(options: NodeOptions, flags: readonly string[], say: Say): Promise<number> {
+export async function runMachine(options: NodeOptions, flags: readonly string[], print: Print): Promise<number> {
   sendHeartbeats();
   const { machine, timings } = resolveConfig(options, await placeNumberOf(options), readMachineLimits());
   const frozenAfterMs = Math.max(FROZEN_AFTER_MS, FROZEN_AFTER_HANGS * timings.hangMs);
   assert(machine !== undefined, 'a machine has several workers');
   checkWorkerCount(machine);
   for (;;) {
-    const code = await runWorkers(machine, flags, frozenAfterMs, say);
+    const code = await runWorkers(machine, flags, frozenAfterMs, print);
     // An outer supervisor also replaces this process, which may give it new flags or a new release.
     if (code !== EXIT_RESTART || options.supervised === true) return code;
   }
@@ -44,11 +44,11 @@ async function runWorkers(
   machine: MachineConfig,
   flags: readonly string[],
   frozenAfterMs: number,
-  say: Say,
+  print: Print,
 ): Promise<number> {
   const { id, workers } = machine;
   const nodeIds = Array.from({ length: workers }, (_, i) => workerId(id, i + 1));
-  say(`${id} starts ${workers} workers: ${nodeIds.join(', ')}`);
+  print(`${id} starts ${workers} workers: ${nodeIds.join(', ')}`);
   const stopHandling = handleStopSignals({ onStop: () => supervisor.stop(), onForce: () => supervisor.kill() });
   const supervisor = new MachineSupervisor({
     nodeIds,
@@ -57,12 +57,12 @@ async function runWorkers(
       return new SupervisedNode({ nodeId, flags, environment, logFile: '' }, { ...supervision, frozenAfterMs });
     },
     scheduler: eventLoopScheduler,
-    say,
+    print,
     onStarted: () => {
       try {
         recordWorkerCount(machine);
       } catch (error) {
-        say(`${id} could not record its number of workers: ${asDcacheError(error).message}`);
+        print(`${id} could not record its number of workers: ${asDcacheError(error).message}`);
       }
     },
   });
@@ -73,10 +73,10 @@ async function runWorkers(
 async function placeNumberOf(options: NodeOptions): Promise<number> {
   if (options.id !== undefined) return nodeNumberOf(options.id) ?? 1;
   if (options.listen !== undefined || options.peers !== undefined) return 1;
-  const places = nodesOf(options);
-  for (let number = 1; number <= places; number++) if (await isFree(basePortOf(options) + number)) return number;
+  const nodes = nodesOf(options);
+  for (let number = 1; number <= nodes; number++) if (await isFree(basePortOf(options) + number)) return number;
   throw new DcacheError(
     'PORT_IN_USE',
-    `all ${places} node ids of the default layout are in use; a second cluster needs another --base-port`,
+    `all ${nodes} node ids of the default layout are in use; a second cluster needs another --base-port`,
   );
 }

@@ -19,7 +19,7 @@ import { exitBySignal, handleStopSignals } from '../../system/stop-signals.js';
  * Resolves when the node has been stopped by a signal, by `cluster stop` or by a restart request, which its supervisor
  * then completes. Rejects if the node cannot start or fails.
  */
-export async function runNode(options: NodeOptions, say: (line: string) => void): Promise<'stopped' | 'to-restart'> {
+export async function runNode(options: NodeOptions, print: (line: string) => void): Promise<'stopped' | 'to-restart'> {
   sendHeartbeats();
   let onFailed: (error: DcacheError) => void = () => undefined;
   const failed = new Promise<never>((_, reject) => {
@@ -30,11 +30,11 @@ export async function runNode(options: NodeOptions, say: (line: string) => void)
     onAsked = resolve;
   });
   failed.catch(() => undefined); // It is awaited below, and must not count as an unhandled rejection until then.
-  const narrate = new Narrator(say);
+  const announcer = new StatusAnnouncer(print);
   let running: Node | undefined;
   const warnOfUnwrittenValues = (): void => {
     if (running?.hasUnwrittenValues !== true) return;
-    say(
+    print(
       `${running.config.nodeId} exits without having written its values: they are lost unless enough other nodes have theirs`,
     );
   };
@@ -43,10 +43,10 @@ export async function runNode(options: NodeOptions, say: (line: string) => void)
   try {
     const listener = {
       machineProblem: () => supervisor?.problem,
-      onView: (view: ClusterView, ecc: EccReport | undefined) => narrate.view(view, ecc),
-      onObstacle: (message: string | undefined) => narrate.obstacle(message),
+      onView: (view: ClusterView, ecc: EccReport | undefined) => announcer.view(view, ecc),
+      onObstacle: (message: string | undefined) => announcer.obstacle(message),
       onFailure: onFailed,
-      onProgress: say,
+      onProgress: print,
       onStopAsked: () => onAsked('stopped'),
       ...(options.supervised === true ? { onRestartAsked: () => onAsked('to-restart') } : {}),
     };
@@ -54,21 +54,21 @@ export async function runNode(options: NodeOptions, say: (line: string) => void)
     running = node;
     try {
       const { nodeId, clientListen, dataFolder } = node.config;
-      say(`${nodeId} listens on ${clientListen}, data in ${dataFolder}`);
-      if (node.redisAddress !== '') say(`${nodeId} serves Redis clients on ${node.redisAddress}`);
+      print(`${nodeId} listens on ${clientListen}, data in ${dataFolder}`);
+      if (node.redisAddress !== '') print(`${nodeId} serves Redis clients on ${node.redisAddress}`);
       const { address, masterName } = node.sentinelPort ?? {};
-      if (address !== undefined) say(`${nodeId} serves Sentinel clients on ${address} (master name ${masterName})`);
+      if (address !== undefined) print(`${nodeId} serves Sentinel clients on ${address} (master name ${masterName})`);
       // The first worker describes the cluster for the whole machine.
-      if ((options.worker ?? 1) === 1) narrate.begin(node.config.ecc);
+      if ((options.worker ?? 1) === 1) announcer.begin(node.config.ecc);
       supervisor?.open(() => node.notReady);
       const why = await Promise.race([stopSignal.received, asked, failed]);
       const withAll = why === 'stopped';
       supervisor?.onStopping(why === undefined ? 'signal' : withAll ? 'cluster-stop' : 'restart');
       const patience =
         node.config.ecc === undefined ? '' : ' after handing over its data; a second signal stops it immediately';
-      say(`${nodeId} is stopping${withAll ? ' with the whole cluster' : patience}`);
+      print(`${nodeId} is stopping${withAll ? ' with the whole cluster' : patience}`);
       await node.stop(withAll, why === 'to-restart');
-      say(`${nodeId} has stopped`);
+      print(`${nodeId} has stopped`);
       return why ?? 'stopped';
     } catch (error) {
       warnOfUnwrittenValues();
@@ -84,8 +84,8 @@ export async function runNode(options: NodeOptions, say: (line: string) => void)
 }
 
 /** Reports each state change to the operator once. */
-export class Narrator {
-  private readonly say: (line: string) => void;
+export class StatusAnnouncer {
+  private readonly print: (line: string) => void;
   private last = '';
   /** What currently prevents the node from participating, if anything. */
   private obstacleNow: string | undefined;
@@ -93,8 +93,8 @@ export class Narrator {
   private begun = false;
   private code: Code | undefined;
 
-  constructor(say: (line: string) => void) {
-    this.say = say;
+  constructor(print: (line: string) => void) {
+    this.print = print;
   }
 
   /** Starts reporting, after the node has printed its introduction. Any earlier state is reported now. */
@@ -122,7 +122,7 @@ export class Narrator {
   private once(line: string): void {
     if (line === this.last) return;
     this.last = line;
-    this.say(line);
+    this.print(line);
   }
 }
 

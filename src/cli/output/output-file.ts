@@ -91,7 +91,7 @@ export function replaceFiles(...files: readonly FileContent[]): void {
   }
 }
 
-/** Throws INVALID_ARGUMENT if `--output` cannot be written, so that no long work is done in vain. Changes nothing. */
+/** Throws INVALID_ARGUMENT if `--output` cannot be written, so that no long work is wasted. Changes nothing. */
 export function checkOutput(path: string): void {
   const folder = dirname(path);
   if (!fs.existsSync(folder))

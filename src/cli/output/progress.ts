@@ -27,11 +27,11 @@ export function progressLine(
 ): string {
   const words = `${Math.floor(progress * 100)}% | ${note}`;
   // Text in the last column may wrap.
-  const room = maxWidth - 1;
-  const length = BAR_LENGTHS.find((each) => joined(name, '='.repeat(each), words).length <= room) ?? 0;
+  const maxColumns = maxWidth - 1;
+  const length = BAR_LENGTHS.find((each) => joined(name, '='.repeat(each), words).length <= maxColumns) ?? 0;
   const done = Math.round(progress * length);
   const line = joined(name, '='.repeat(done) + '-'.repeat(length - done), words);
-  return line.length <= room ? line : `${line.slice(0, room - 1)}…`;
+  return line.length <= maxColumns ? line : `${line.slice(0, maxColumns - 1)}…`;
 }
 
 const joined = (...parts: readonly string[]): string => parts.filter((part) => part !== '').join(' ');

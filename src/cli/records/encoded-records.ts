@@ -1,7 +1,7 @@
 /** Converts a value in Redis's encoding into the content of a record, or reports why the cluster cannot take it. */
 import type { LeftOut } from '../../base/left-out.js';
 import { LIMITS } from '../../base/limits.js';
-import { ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
 import { maxFieldBytes } from '../../client/hashes.js';
 import type { Features } from '../../compat/features.js';
 import type { EncodedValue } from '../../redis/dump/encoded-value.js';
@@ -14,7 +14,7 @@ import type { KvRecord } from './record.js';
 /** A larger value is decoded only while it is written. Decoded fields take up to a hundred times their encoded size. */
 export const DECODED_AT_ONCE_BYTES = 64 * 1024;
 /** No stored field holds more than this many of a value's strings, unless they are small. */
-const STRINGS_IN_A_FIELD = 8;
+const STRINGS_PER_FIELD = 8;
 const NO_VALUE = Buffer.alloc(0);
 
 export interface ContentOptions {
@@ -30,29 +30,29 @@ export type Content = Pick<KvRecord, 'value' | 'fields' | 'of' | 'large'>;
 
 export function* contentOf(value: EncodedValue, options: ContentOptions): Paced<Content | undefined> {
   const { key, name, features, leftOut } = options;
-  const refuse = (what: string, bytes: number, most: number): undefined =>
-    void leftOut.addRefused(name, `${what} has ${bytes} bytes, at most ${most} are allowed`);
+  const refuse = (what: string, bytes: number, max: number): undefined =>
+    void leftOut.addRefused(name, `${what} has ${bytes} bytes, at most ${max} are allowed`);
   if (key.length > LIMITS.maxKeyBytes) return refuse('the key', key.length, LIMITS.maxKeyBytes);
   if (value.of === undefined) {
     const { length } = value;
     const mayBeLong = features.longStrings && key.length <= longestPatchedKey(STANDARD_LAYOUT);
-    const most = mayBeLong ? LIMITS.maxStringBytes : LIMITS.maxValueBytes;
-    if (length > most) return refuse('the value', length, most);
+    const max = mayBeLong ? LIMITS.maxStringBytes : LIMITS.maxValueBytes;
+    if (length > max) return refuse('the value', length, max);
     if (length > DECODED_AT_ONCE_BYTES) return { value: NO_VALUE, large: { length, parts: () => value.parts() } };
     return { value: Buffer.concat([...value.parts()]) };
   }
 
   const of = value.of === 'hash' ? undefined : { of: value.of };
-  const most = maxFieldBytes(key);
+  const max = maxFieldBytes(key);
   const refusesExpiry = value.of === 'hash' && !features.valkey9Commands;
   const decoded: Field[] | undefined = value.encodedBytes <= DECODED_AT_ONCE_BYTES ? [] : undefined;
   // A large value takes this extra pass only if it may be refused, which must leave an existing key as it is.
-  if (decoded !== undefined || refusesExpiry || STRINGS_IN_A_FIELD * value.longestStringBytes > most) {
+  if (decoded !== undefined || refusesExpiry || STRINGS_PER_FIELD * value.longestStringBytes > max) {
     let count = 0;
     for (const field of fieldsOf(value, options)) {
-      if (++count % ITEMS_A_PIECE === 0) yield;
+      if (++count % ITEMS_PER_PIECE === 0) yield;
       if (field === undefined) yield;
-      else if (fieldBytes(field) > most) return refuse('an element', fieldBytes(field), most);
+      else if (fieldBytes(field) > max) return refuse('an element', fieldBytes(field), max);
       else if (refusesExpiry && hasExpiry(field))
         return void leftOut.add('field-expiry', name, 'hashes with expiring fields need release 0.4.0 on all nodes');
       else decoded?.push(field);

@@ -102,7 +102,7 @@ export class NoText extends RecordProblem {
  * @param omission Makes the import fail unless this kind is allowed.
  * @param isTolerated The omission matters only with --strict.
  */
-export type Tell = (note: string, omission?: Omission, isTolerated?: boolean) => void;
+export type OnNote = (note: string, omission?: Omission, isTolerated?: boolean) => void;
 
 /** Creates an error that states the problem and its location in a record file. */
 export function malformed(file: string, line: number, problem: string): DcacheError {

@@ -1,7 +1,7 @@
 /** Interprets the JSON objects of a file as dcache records, as records of other tools, or as plain key-value maps. */
 import { quoted } from '../../base/shell-words.js';
 import { LeftOut } from '../../base/left-out.js';
-import { locate, malformed, NoText, type Tell } from './fields.js';
+import { locate, malformed, NoText, type OnNote } from './fields.js';
 import { quoting } from './json-source.js';
 import { type KvRecord, recordOf, recordOfJson } from './record.js';
 import { TrailerCheck } from './trailer.js';
@@ -31,7 +31,7 @@ interface Seen {
 export async function* recordsOf(
   name: string,
   objects: AsyncIterable<JsonObject>,
-  tell: Tell,
+  onNote: OnNote,
 ): AsyncGenerator<KvRecord, void, undefined> {
   const seen: Seen = {
     leftOut: new LeftOut('only strings and hashes are loaded from such a file'),
@@ -53,11 +53,11 @@ export async function* recordsOf(
     }
     isFirst = false;
   }
-  if (only !== undefined) yield* membersOf(name, only, tell);
-  if (seen.unknown.size > 0) tell(`fields that are not loaded: ${[...seen.unknown].join(', ')}`, 'metadata', true);
-  for (const note of seen.notes) tell(note);
-  for (const note of seen.leftOut.lines()) tell(note, 'type');
-  trailer.end(name, tell);
+  if (only !== undefined) yield* membersOf(name, only, onNote);
+  if (seen.unknown.size > 0) onNote(`fields that are not loaded: ${[...seen.unknown].join(', ')}`, 'metadata', true);
+  for (const note of seen.notes) onNote(note);
+  for (const note of seen.leftOut.lines()) onNote(note, 'type');
+  trailer.end(name, onNote);
 }
 
 function isRecord(json: Json): boolean {
@@ -65,7 +65,11 @@ function isRecord(json: Json): boolean {
   return Object.keys(json).some((name) => /^[\W_]*(?:key|value|hash)[\W_]*(?:base64)?[\W_]*$/i.test(name));
 }
 
-function* membersOf(name: string, { line, text, json }: JsonObject, tell: Tell): Generator<KvRecord, void, undefined> {
+function* membersOf(
+  name: string,
+  { line, text, json }: JsonObject,
+  onNote: OnNote,
+): Generator<KvRecord, void, undefined> {
   const inside = Object.entries(json).find(([, value]) => isListOfObjects(value));
   if (inside !== undefined || '_id' in json) throw malformed(name, line, withoutKey(name, json, inside?.[0]));
   for (const [key, value] of Object.entries(json)) {
@@ -77,7 +81,7 @@ function* membersOf(name: string, { line, text, json }: JsonObject, tell: Tell):
     );
   }
   const count = Object.keys(json).length;
-  if (count > 0) tell(`${name} is a single object, whose members were loaded as keys and values`);
+  if (count > 0) onNote(`${name} is a single object, whose members were loaded as keys and values`);
 }
 
 function isListOfObjects(value: unknown): value is readonly Json[] {

@@ -1,7 +1,7 @@
 /** Finds the objects in JSON text, whether one per line, in an array or spanning several lines. */
 import { type DcacheError, reasonOf } from '../../base/errors.js';
 import { LeftOut } from '../../base/left-out.js';
-import { locate, malformed, RecordProblem, type Tell } from './fields.js';
+import { locate, malformed, RecordProblem, type OnNote } from './fields.js';
 import { refuseForeignText } from './foreign-files.js';
 import { isOfRdbTools, type Json, type JsonObject, recordsOf, recordsOfDatabase } from './json-records.js';
 import type { KvRecord } from './record.js';
@@ -13,8 +13,8 @@ const JSON_EXAMPLE = '{"key": "fruit", "value": "cherry"}';
  * Reads one object per line.
  * @param name The file name, for messages.
  */
-export function readLines(name: string, pieces: AsyncIterable<string>, tell: Tell): AsyncIterable<KvRecord> {
-  return recordsOf(name, objectsOfLines(name, pieces), tell);
+export function readLines(name: string, pieces: AsyncIterable<string>, onNote: OnNote): AsyncIterable<KvRecord> {
+  return recordsOf(name, objectsOfLines(name, pieces), onNote);
 }
 
 async function* objectsOfLines(name: string, pieces: AsyncIterable<string>): AsyncGenerator<JsonObject> {
@@ -59,17 +59,17 @@ export async function* readDocument(
   name: string,
   head: string,
   pieces: AsyncIterable<string>,
-  tell: Tell,
+  onNote: OnNote,
 ): AsyncGenerator<KvRecord, void, undefined> {
   const objects = objectsOfDocument(name, pieces);
   if (!isOfRdbTools(head)) {
-    yield* recordsOf(name, objects, tell);
+    yield* recordsOf(name, objects, onNote);
     return;
   }
   const leftOut = new LeftOut('only strings are loaded from such a file');
   for await (const { line, json } of objects) yield* locate(name, line, () => [...recordsOfDatabase(json, leftOut)]);
-  tell(`${name} comes from rdb-tools, which omits TTLs: its keys will not expire`, 'metadata', true);
-  for (const note of leftOut.lines()) tell(note, 'type');
+  onNote(`${name} comes from rdb-tools, which omits TTLs: its keys will not expire`, 'metadata', true);
+  for (const note of leftOut.lines()) onNote(note, 'type');
 }
 
 async function* objectsOfDocument(name: string, pieces: AsyncIterable<string>): AsyncGenerator<JsonObject> {

@@ -5,7 +5,7 @@
  *   add fruit 0 1893456000 6\r\n
  *   cherry\r\n
  */
-import { locate, malformed, type Tell } from './fields.js';
+import { locate, malformed, type OnNote } from './fields.js';
 import { type KvRecord, recordOf } from './record.js';
 
 const COMMAND = /^add (\S+) \d+ (-?\d+) (\d+)\r?\n$/;
@@ -31,7 +31,7 @@ export async function* readMemcached(
   name: string,
   chunks: AsyncIterable<Buffer>,
   nowMs: number,
-  tell: Tell,
+  onNote: OnNote,
 ): AsyncGenerator<KvRecord, void, undefined> {
   const bytes = new ByteReader(chunks);
   let ended = 0;
@@ -60,7 +60,7 @@ export async function* readMemcached(
     for (const byte of value) if (byte === 10) number++;
     number++;
   }
-  if (ended > 0) tell(`${ended} expired ${ended === 1 ? 'key' : 'keys'} skipped`);
+  if (ended > 0) onNote(`${ended} expired ${ended === 1 ? 'key' : 'keys'} skipped`);
 }
 
 class ByteReader {

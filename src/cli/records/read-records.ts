@@ -1,7 +1,7 @@
 /** Streams the records of a file or stdin, of any size and in any of the common formats. */
 import { DcacheError } from '../../base/errors.js';
 import { fieldBytes } from '../../store/hashes/fields.js';
-import { locate, malformed, type RecordFormat, type Tell } from './fields.js';
+import { locate, malformed, type RecordFormat, type OnNote } from './fields.js';
 import { refuseForeignText } from './foreign-files.js';
 import { readDocument, readLines } from './read-json.js';
 import { readTable } from './read-table.js';
@@ -39,7 +39,7 @@ export interface RecordSource {
   readonly encoding?: string | undefined;
   readonly stream: AsyncIterable<Uint8Array | string>;
   /** Receives notes about skipped content. */
-  readonly tell?: Tell;
+  readonly onNote?: OnNote;
 }
 
 /** Returns the format that a file's name implies, if any. */
@@ -82,7 +82,7 @@ export async function* readBatches(source: RecordSource): AsyncGenerator<RecordB
     throw error;
   }
   if (repeated > 0)
-    source.tell?.(
+    source.onNote?.(
       `${repeated} ${repeated === 1 ? 'value has' : 'values have'} replaced an earlier value of the same key`,
     );
   yield { records, position };
@@ -90,15 +90,15 @@ export async function* readBatches(source: RecordSource): AsyncGenerator<RecordB
 
 /** Yields the records of a source. Throws INVALID_ARGUMENT with the file, the line and the problem. */
 export async function* readRecords(source: RecordSource): AsyncGenerator<KvRecord, void, undefined> {
-  const { name, tell = () => undefined } = source;
+  const { name, onNote = () => undefined } = source;
   try {
     const [head, bytes] = await withHead(source.stream, HEAD_BYTES);
     const isDump = isMemcachedDump(head);
     const records = isDump
-      ? readMemcached(name, bytes, Date.now(), tell)
+      ? readMemcached(name, bytes, Date.now(), onNote)
       : await readText({ ...source, stream: bytes });
     if (records === undefined) {
-      tell(`${name} is empty`);
+      onNote(`${name} is empty`);
       return;
     }
     let count = 0;
@@ -106,7 +106,7 @@ export async function* readRecords(source: RecordSource): AsyncGenerator<KvRecor
       count++;
       yield record;
     }
-    if (count === 0) tell(`${name} has no keys`);
+    if (count === 0) onNote(`${name} has no keys`);
   } catch (error) {
     if (!(error instanceof Error && 'syscall' in error)) throw error;
     throw new DcacheError('INVALID_ARGUMENT', `${name} cannot be read: ${error.message}`, { cause: error });
@@ -115,19 +115,19 @@ export async function* readRecords(source: RecordSource): AsyncGenerator<KvRecor
 
 /** Detects the format of a text file and returns its records, or undefined if the file is empty. */
 async function readText(source: RecordSource): Promise<AsyncIterable<KvRecord> | undefined> {
-  const { name, stream, encoding, format, tell = () => undefined } = source;
+  const { name, stream, encoding, format, onNote = () => undefined } = source;
   const [head, text] = await withHeadText(textOf(name, stream, encoding));
   const first = head.trimStart()[0];
   if (first === undefined) return undefined;
   if (first === '{' || first === '[') {
-    return isDocument(head) ? readDocument(name, head, text, tell) : readLines(name, text, tell);
+    return isDocument(head) ? readDocument(name, head, text, onNote) : readLines(name, text, onNote);
   }
-  if (format === 'yaml') return readYaml(name, text, tell);
+  if (format === 'yaml') return readYaml(name, text, onNote);
   if (format === 'env' || format === 'properties') return readSettings(name, format, text);
   const header = format === 'jsonl' ? undefined : locate(name, 1, () => findHeader(head));
-  if (header !== undefined) return readTable(name, header, text, tell);
+  if (header !== undefined) return readTable(name, header, text, onNote);
   if (format === 'csv') throw noHeader(name, head);
-  return readLines(name, text, tell);
+  return readLines(name, text, onNote);
 }
 
 async function withHeadText(pieces: AsyncGenerator<string, void, undefined>): Promise<[string, AsyncIterable<string>]> {

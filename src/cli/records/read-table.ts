@@ -3,7 +3,7 @@ import type { Field } from '../../store/hashes/fields.js';
 import type { Omission } from '../../base/left-out.js';
 import { CsvReader, type Row } from './csv-reader.js';
 import { drawnRows } from './drawn-table.js';
-import { locate, RecordProblem, type Tell } from './fields.js';
+import { locate, RecordProblem, type OnNote } from './fields.js';
 import { type Fields, type KvRecord, recordOf, withFields } from './record.js';
 import type { Header } from './table-header.js';
 
@@ -12,10 +12,10 @@ export async function* readTable(
   name: string,
   header: Header,
   pieces: AsyncIterable<string>,
-  tell: Tell,
+  onNote: OnNote,
 ): AsyncGenerator<KvRecord, void, undefined> {
   const ignored = header.names.filter((column, i) => header.columns[i] === undefined && column !== '');
-  if (ignored.length > 0) tell(`columns that are not loaded: ${ignored.join(', ')}`, 'metadata', true);
+  if (ignored.length > 0) onNote(`columns that are not loaded: ${ignored.join(', ')}`, 'metadata', true);
   const doubts = new Doubts(header);
   const hashes = header.columns.includes('field') ? new Hashes() : undefined;
   for await (const row of rowsOf(name, header, pieces)) {
@@ -28,7 +28,7 @@ export async function* readTable(
   }
   const last = locate(name, header.line, () => hashes?.end());
   if (last !== undefined) yield last;
-  doubts.tell(tell);
+  doubts.onNote(onNote);
 }
 
 async function* rowsOf(name: string, header: Header, pieces: AsyncIterable<string>): AsyncGenerator<Row> {
@@ -120,9 +120,9 @@ class Doubts {
     return true;
   }
 
-  tell(tell: Tell): void {
+  onNote(onNote: OnNote): void {
     for (const [{ what, advice = '', omission }, { count, line }] of this.found) {
-      tell(
+      onNote(
         `${what} (${count === 1 ? `line ${line}` : `${count} rows, from line ${line} on`})${advice}`,
         omission,
         true,

@@ -3,7 +3,7 @@
  * value is read as literal text.
  */
 import { type Document, isMap, isScalar, isSeq, LineCounter, type Node, parseDocument, type YAMLMap } from 'yaml';
-import { locate, malformed, RecordProblem, type Tell } from './fields.js';
+import { locate, malformed, RecordProblem, type OnNote } from './fields.js';
 import { type KvRecord, recordOf, recordOfJson } from './record.js';
 import { type Line, linesOf } from './source-text.js';
 
@@ -16,7 +16,7 @@ const MAX_PART_CHARACTERS = 64 * 1024;
 export async function* readYaml(
   name: string,
   pieces: AsyncIterable<string>,
-  tell: Tell,
+  onNote: OnNote,
 ): AsyncGenerator<KvRecord, void, undefined> {
   const unknown = new Set<string>();
   let hasKeys: boolean | undefined;
@@ -42,7 +42,7 @@ export async function* readYaml(
       });
     }
   }
-  if (unknown.size > 0) tell(`fields that are not loaded: ${[...unknown].join(', ')}`, 'metadata', true);
+  if (unknown.size > 0) onNote(`fields that are not loaded: ${[...unknown].join(', ')}`, 'metadata', true);
 }
 
 /** Parses one part of the YAML text. Throws RecordProblem. */

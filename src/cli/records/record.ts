@@ -225,8 +225,8 @@ function lifetimeOf(fields: Fields): number | undefined {
   }
   const ms = name === 'ttlMs' ? numberOf(value) : Math.round(numberOf(value) * 1e6) / 1e3;
   if (Number.isSafeInteger(ms) && ms >= 1) return ms;
-  const least = name === 'ttlMs' ? 'an integer of at least 1' : 'a number of seconds, like 60 or 1.5';
-  throw new RecordProblem(`${name} is ${shown}; it must be ${least}, or -1 for no expiry`);
+  const min = name === 'ttlMs' ? 'an integer of at least 1' : 'a number of seconds, like 60 or 1.5';
+  throw new RecordProblem(`${name} is ${shown}; it must be ${min}, or -1 for no expiry`);
 }
 
 /** Returns whether the value means no expiry. Redis's TTL and PTTL return -1 for a persistent key. */

@@ -6,7 +6,7 @@
  * A missing line may also be the work of a filter like grep, so it fails only with --strict. An interrupted dump always
  * fails, because `kv dump` ends every write but the last within a record.
  */
-import type { Tell } from './fields.js';
+import type { OnNote } from './fields.js';
 
 const DUMP_FORMAT = 2;
 
@@ -35,11 +35,11 @@ export class TrailerCheck {
     return record;
   }
 
-  end(name: string, tell: Tell): void {
+  end(name: string, onNote: OnNote): void {
     const { unfinished, announced, records } = this;
     if (unfinished > 0)
-      tell(`${name} is truncated or filtered: the last record of the dump is missing`, 'truncation', true);
+      onNote(`${name} is truncated or filtered: the last record of the dump is missing`, 'truncation', true);
     else if (records < announced)
-      tell(`${name} has ${records} of the ${announced} keys that were dumped`, 'truncation', true);
+      onNote(`${name} has ${records} of the ${announced} keys that were dumped`, 'truncation', true);
   }
 }

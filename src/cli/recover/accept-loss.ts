@@ -35,7 +35,7 @@ const WITHOUT_COPIES = 'To continue without the data: `dcache cluster recover --
 
 export interface AcceptLossDeps {
   readonly flags: Connection;
-  readonly say: (text: string) => void;
+  readonly print: (text: string) => void;
   /** Asks the operator for confirmation. Undefined if there is no terminal to ask on. */
   readonly confirm: ((question: string) => Promise<boolean>) | undefined;
   /** Whether --yes has already confirmed the loss. */
@@ -54,29 +54,29 @@ export interface AcceptedLosses {
  * confirmation cannot be requested.
  */
 export async function acceptDataLoss(deps: AcceptLossDeps): Promise<AcceptedLosses> {
-  const { flags, say, rollBack } = deps;
+  const { flags, print, rollBack } = deps;
   const found = await preparedLosses(deps);
   const report = await fetchReport(flags);
   const { map } = report;
   if (found.length === 0 || map === undefined) {
-    say([`No group is lost: there is no data loss to accept.\n${summary(report)}`, ...whatElse(report)].join('\n'));
+    print([`No group is lost: there is no data loss to accept.\n${summary(report)}`, ...whatElse(report)].join('\n'));
     return { losses: found, accepted: false };
   }
   const restorable = found.filter(({ copies }) => copies.length > 0);
   if (rollBack !== undefined && restorable.length === 0) {
-    say(`${NO_USABLE_COPY} ${WITHOUT_COPIES}`);
+    print(`${NO_USABLE_COPY} ${WITHOUT_COPIES}`);
     return { losses: found, accepted: false };
   }
   const { ready, notice } = splitByReadiness(rollBack === undefined ? [] : restorable);
   if (notice !== undefined && ready.length === 0) throw new DcacheError('NOT_ENOUGH_NODES', notice);
-  if (notice !== undefined) say(`Not all groups can be rolled back now: ${notice}.\n`);
+  if (notice !== undefined) print(`Not all groups can be rolled back now: ${notice}.\n`);
   const losses = rollBack === undefined ? found : ready.map((loss) => rolledBack(loss, map));
-  say(describeLoss(losses, map));
-  if (rollBack !== undefined) say(`\n${describeCopies(losses, Date.now())}`);
-  else if (restorable.length > 0) say(WITH_COPIES);
+  print(describeLoss(losses, map));
+  if (rollBack !== undefined) print(`\n${describeCopies(losses, Date.now())}`);
+  else if (restorable.length > 0) print(WITH_COPIES);
   const missing = [...new Set(losses.flatMap((loss) => loss.missing))].sort();
   if (missing.length > 0) {
-    throw new DcacheError('NOT_ENOUGH_NODES', whoIsNeeded(missing, report));
+    throw new DcacheError('NOT_ENOUGH_NODES', describeNeededNodes(missing, report));
   }
   if (!(await isAgreed(deps))) return { losses, accepted: false };
   const decisions = losses.map(({ group, epoch, copies }) => ({
@@ -89,14 +89,14 @@ export async function acceptDataLoss(deps: AcceptLossDeps): Promise<AcceptedLoss
     rollBack === undefined
       ? 'The data loss is declared, and the cluster continues with the remaining data'
       : 'The partitions are rolled back';
-  say(`${done}. Status shows the loss until \`dcache cluster recover --acknowledge-loss\`.`);
+  print(`${done}. Status shows the loss until \`dcache cluster recover --acknowledge-loss\`.`);
   if (rollBack !== undefined && restorable.length < found.length)
-    say(`Other groups have lost data of which no copy exists. ${WITHOUT_COPIES}`);
+    print(`Other groups have lost data of which no copy exists. ${WITHOUT_COPIES}`);
   return { losses, accepted: true };
 }
 
 /** Fetches the losses. For a rollback, it waits until all copies can be used, or the time is up. */
-async function preparedLosses({ flags, say, rollBack }: AcceptLossDeps): Promise<readonly GroupLossReport[]> {
+async function preparedLosses({ flags, print, rollBack }: AcceptLossDeps): Promise<readonly GroupLossReport[]> {
   const startedAtMs = performance.now();
   for (let polls = 0; ; polls++) {
     const losses = await askCluster(flags, fetchLosses);
@@ -104,7 +104,7 @@ async function preparedLosses({ flags, say, rollBack }: AcceptLossDeps): Promise
     if (rollBack === undefined || preparing.length === 0) return losses;
     if (performance.now() - startedAtMs >= rollBack.waitMs) return losses;
     if (polls === 0)
-      say(`Waiting for ${names(preparing)} to prepare older copies; \`--wait 0s\` uses only those that are ready.`);
+      print(`Waiting for ${names(preparing)} to prepare older copies; \`--wait 0s\` uses only those that are ready.`);
     await delay(POLL_MS);
   }
 }
@@ -120,10 +120,10 @@ export function whatElse(report: ClusterReport): readonly string[] {
 }
 
 /** Lists the steps that bring up the missing nodes, ending with running this command again. */
-export function whoIsNeeded(missing: readonly string[], report: ClusterReport): string {
+export function describeNeededNodes(missing: readonly string[], report: ClusterReport): string {
   const steps = missing.flatMap((nodeId) => toBeginEmpty(nodeId, report, startCommand));
-  const told = `partitions restart empty on ${missing.join(', ')}, so a node with that id must be up first`;
-  return [`${told}:`, ...steps.map((step) => `  - ${step}`), 'Then run this command again.'].join('\n');
+  const message = `partitions restart empty on ${missing.join(', ')}, so a node with that id must be up first`;
+  return [`${message}:`, ...steps.map((step) => `  - ${step}`), 'Then run this command again.'].join('\n');
 }
 
 /**

@@ -11,36 +11,36 @@ import {
 const LINE_MS = 5_000;
 
 export class RecoveryScreen {
-  private readonly say: (line: string) => void;
+  private readonly print: (line: string) => void;
   private readonly bars: ProgressBars | undefined;
   /** What was last printed for each node. */
-  private readonly said = new Map<string, { readonly stage: string; readonly atMs: number }>();
+  private readonly lastShown = new Map<string, { readonly stage: string; readonly atMs: number }>();
 
-  private constructor(say: (line: string) => void, bars: ProgressBars | undefined) {
-    this.say = say;
+  private constructor(print: (line: string) => void, bars: ProgressBars | undefined) {
+    this.print = print;
     this.bars = bars;
   }
 
   /**
-   * @param say Writes a line when there are no bars.
+   * @param print Writes a line when there are no bars.
    * @param mayShowBars Whether to show bars if there is a terminal.
    */
-  static async open(say: (line: string) => void, mayShowBars: boolean): Promise<RecoveryScreen> {
-    return new RecoveryScreen(say, mayShowBars ? await startBars() : undefined);
+  static async open(print: (line: string) => void, mayShowBars: boolean): Promise<RecoveryScreen> {
+    return new RecoveryScreen(print, mayShowBars ? await startBars() : undefined);
   }
 
   show(event: RecoveryEvent, nowMs: number): void {
     if (event.event === 'progress') {
       if (this.bars !== undefined) this.bars.update(event.node, event.percent, describeProgress(event));
-      else if (this.isDue(event, nowMs)) this.say(describeEvent(event));
+      else if (this.isDue(event, nowMs)) this.print(describeEvent(event));
       return;
     }
     if (event.event === 'back') {
       this.bars?.remove(event.node);
-      this.said.delete(event.node);
+      this.lastShown.delete(event.node);
     }
     if (this.bars !== undefined) this.bars.log(describeEvent(event));
-    else this.say(describeEvent(event));
+    else this.print(describeEvent(event));
   }
 
   close(): void {
@@ -48,9 +48,9 @@ export class RecoveryScreen {
   }
 
   private isDue({ node, stage }: ProgressEvent, nowMs: number): boolean {
-    const last = this.said.get(node);
+    const last = this.lastShown.get(node);
     if (last?.stage === stage && nowMs - last.atMs < LINE_MS) return false;
-    this.said.set(node, { stage, atMs: nowMs });
+    this.lastShown.set(node, { stage, atMs: nowMs });
     return true;
   }
 }

@@ -52,7 +52,7 @@ export class RecoveryWatch {
    */
   observe(report: ClusterReport | undefined, nowMs: number): readonly RecoveryEvent[] {
     this.report = report;
-    if (report === undefined) return this.news('', { event: 'unreachable' });
+    if (report === undefined) return this.ifChanged('', { event: 'unreachable' });
     this.reported.delete('');
     this.setGoals(report);
     const state = recoveryState(report, this.goals);
@@ -128,7 +128,7 @@ export class RecoveryWatch {
       return sinceMs === undefined ? [] : [{ event: 'back', node: nodeId, elapsedMs: Math.round(nowMs - sinceMs) }];
     }
     if (!this.missingSinceMs.has(nodeId)) this.missingSinceMs.set(nodeId, nowMs);
-    const events = this.news(nodeId, progressEvent(node));
+    const events = this.ifChanged(nodeId, progressEvent(node));
     if (stage !== 'down') {
       this.downSinceMs.set(nodeId, Number.POSITIVE_INFINITY);
       return events;
@@ -139,12 +139,12 @@ export class RecoveryWatch {
     this.downSinceMs.set(nodeId, Math.min(since, nowMs));
     const row = report.nodes.find((other) => other.nodeId === nodeId);
     if (row === undefined || nowMs - since < DOWN_SETTLES_MS) return events;
-    const news = this.news(`start ${nodeId}`, {
+    const ifChanged = this.ifChanged(`start ${nodeId}`, {
       event: 'start-it-now',
       node: nodeId,
       command: startCommand(row, report),
     });
-    return [...events, ...news];
+    return [...events, ...ifChanged];
   }
 
   private onLoss(report: ClusterReport, nowMs: number): readonly RecoveryEvent[] {
@@ -155,10 +155,10 @@ export class RecoveryWatch {
       return [];
     }
     this.lostSinceMs ??= nowMs;
-    return this.news('lost groups', { event: 'lost', groups });
+    return this.ifChanged('lost groups', { event: 'lost', groups });
   }
 
-  private news(about: string, event: RecoveryEvent): readonly RecoveryEvent[] {
+  private ifChanged(about: string, event: RecoveryEvent): readonly RecoveryEvent[] {
     const text = JSON.stringify(event);
     if (this.reported.get(about) === text) return [];
     this.reported.set(about, text);

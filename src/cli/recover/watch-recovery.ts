@@ -10,7 +10,7 @@ const POLL_MS = 250;
 export interface WatchDeps {
   /** Fetches a report. Rejects with a DcacheError; retryable errors are retried. */
   readonly fetchReport: () => Promise<ClusterReport>;
-  readonly tell: (event: RecoveryEvent) => void;
+  readonly onEvent: (event: RecoveryEvent) => void;
   /** The nodes to watch, or empty for all. */
   readonly asked: readonly string[];
   /** How long to watch. 0 polls once. */
@@ -21,20 +21,20 @@ export interface WatchDeps {
 
 /** Resolves with the final state. Rejects if no node ever responded, and with INVALID_ARGUMENT for an unknown node. */
 export async function watchRecovery(deps: WatchDeps): Promise<RecoveryWatch> {
-  const { tell, waitMs, signal } = deps;
+  const { onEvent, waitMs, signal } = deps;
   const watch = new RecoveryWatch(deps.asked);
   const startedAtMs = performance.now();
   for (;;) {
-    const report = await look(deps, watch);
+    const report = await poll(deps, watch);
     const nowMs = performance.now();
-    for (const event of watch.observe(report, nowMs)) tell(event);
+    for (const event of watch.observe(report, nowMs)) onEvent(event);
     if (watch.isOver(nowMs) || signal.aborted || nowMs - startedAtMs >= waitMs) return watch;
     await pause(POLL_MS, signal);
   }
 }
 
 /** Fetches a report, or returns undefined if a cluster that responded earlier no longer does. */
-async function look({ fetchReport }: WatchDeps, watch: RecoveryWatch): Promise<ClusterReport | undefined> {
+async function poll({ fetchReport }: WatchDeps, watch: RecoveryWatch): Promise<ClusterReport | undefined> {
   try {
     return await fetchReport();
   } catch (error) {

@@ -11,7 +11,7 @@ interface Problem {
    * @param name The server's host:port.
    * @param text The error text as received.
    */
-  readonly say: (name: string, text: string) => string;
+  readonly print: (name: string, text: string) => string;
 }
 
 /** Connection problems, matched by error code, or by message if there is no code. The first match wins. */
@@ -19,39 +19,39 @@ const CONNECTION_PROBLEMS: readonly Problem[] = [
   {
     when: /^Protocol error/,
     code: 'INVALID_ARGUMENT',
-    say: (name) => `${name} does not speak the Redis protocol; check the port, and use rediss:// if it requires TLS`,
+    print: (name) => `${name} does not speak the Redis protocol; check the port, and use rediss:// if it requires TLS`,
   },
   {
     when: /ERR_SSL|EPROTO/,
     code: 'INVALID_ARGUMENT',
-    say: (name) => `the TLS handshake with ${name} failed; use redis:// if it has no TLS`,
+    print: (name) => `the TLS handshake with ${name} failed; use redis:// if it has no TLS`,
   },
   {
     when: /CERT|SELF_SIGNED|UNABLE_TO_VERIFY|ALTNAME/,
     code: 'INVALID_ARGUMENT',
-    say: (name, text) =>
+    print: (name, text) =>
       `the certificate of ${name} is not trusted (${text}); set NODE_EXTRA_CA_CERTS to a file with the CA that ` +
       'signed it',
   },
   {
     when: /^Socket timeout/,
     code: 'UNREACHABLE',
-    say: (name) => `${name} stopped responding; raise --timeout to wait longer`,
+    print: (name) => `${name} stopped responding; raise --timeout to wait longer`,
   },
   {
     when: /ETIMEDOUT/,
     code: 'UNREACHABLE',
-    say: (name) => `${name} does not respond in time; check the address, and use rediss:// only if it has TLS`,
+    print: (name) => `${name} does not respond in time; check the address, and use rediss:// only if it has TLS`,
   },
   {
     when: /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH/,
     code: 'UNREACHABLE',
-    say: (name, text) => `no Redis is reachable at ${name} (${text}); check the address, and that it is running`,
+    print: (name, text) => `no Redis is reachable at ${name} (${text}); check the address, and that it is running`,
   },
   {
     when: /^/,
     code: 'UNREACHABLE',
-    say: (name, text) =>
+    print: (name, text) =>
       `the connection to ${name} was closed (${text}); try again when it is reachable, with rediss:// if it ` +
       'requires TLS',
   },
@@ -62,40 +62,40 @@ const REPLY_PROBLEMS: readonly Problem[] = [
   {
     when: /^NOAUTH/,
     code: 'INVALID_ARGUMENT',
-    say: (name) =>
+    print: (name) =>
       `${name} requires a password: redis://:password@host, with the user before the colon if there is one`,
   },
   {
     when: /^WRONGPASS|^ERR invalid password|for 'auth'/,
     code: 'INVALID_ARGUMENT',
-    say: (name) => `${name} rejected the user or password; characters like @ and / must be percent-encoded`,
+    print: (name) => `${name} rejected the user or password; characters like @ and / must be percent-encoded`,
   },
   {
     when: /^NOPERM/,
     code: 'INVALID_ARGUMENT',
-    say: (name, text) => `the user lacks read permission at ${name} (${text}); it needs ${COMMANDS}`,
+    print: (name, text) => `the user lacks read permission at ${name} (${text}); it needs ${COMMANDS}`,
   },
   {
     when: /DB index|SELECT is not allowed/,
     code: 'INVALID_ARGUMENT',
-    say: (name) => `${name} has no such database; a cluster has only 0`,
+    print: (name) => `${name} has no such database; a cluster has only 0`,
   },
   {
     when: /^LOADING/,
     code: 'UNREACHABLE',
-    say: (name) => `${name} is still loading its own data; try again when it is done`,
+    print: (name) => `${name} is still loading its own data; try again when it is done`,
   },
   {
     when: /^(MOVED|ASK) /,
     code: 'WRONG_NODE',
-    say: (name) => `${name} migrated keys to another node during the import; load again when the resharding is over`,
+    print: (name) => `${name} migrated keys to another node during the import; load again when the resharding is over`,
   },
   {
     when: /^(CLUSTERDOWN|MASTERDOWN|NOMASTERLINK|TRYAGAIN|BUSY)/,
     code: 'UNREACHABLE',
-    say: (name, text) => `${name} is temporarily unavailable (${text}); try again later`,
+    print: (name, text) => `${name} is temporarily unavailable (${text}); try again later`,
   },
-  { when: /^/, code: 'INVALID_ARGUMENT', say: (name, text) => `${name} rejected the read: ${text}` },
+  { when: /^/, code: 'INVALID_ARGUMENT', print: (name, text) => `${name} rejected the read: ${text}` },
 ];
 
 /** @param error An error of the socket or the client library, never an error reply from the server. */
@@ -112,5 +112,5 @@ export function replyProblem(name: string, error: Error): DcacheError {
 
 function problemOf(problems: readonly Problem[], name: string, text: string, cause: Error): DcacheError {
   const problem = problems.find(({ when }) => when.test(text));
-  return new DcacheError(problem?.code ?? 'INTERNAL', problem?.say(name, text) ?? text, { cause });
+  return new DcacheError(problem?.code ?? 'INTERNAL', problem?.print(name, text) ?? text, { cause });
 }

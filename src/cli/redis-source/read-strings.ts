@@ -237,7 +237,7 @@ async function readHash(
 ): Promise<Content | undefined> {
   // Each field is a name, a value and an expiry time. A repeated name is written twice, and the later value stays.
   const spool = new Scratch(scratch);
-  const most = maxFieldBytes(key);
+  const max = maxFieldBytes(key);
   let cursor = '0';
   do {
     const page = await connection.askOne(['hscanBuffer', key, cursor, 'COUNT', PAGE_FIELDS]);
@@ -255,8 +255,8 @@ async function readHash(
       if (expiresAtMs === NO_KEY) continue;
       const [name = Buffer.of(), value = Buffer.of()] = items.slice(i, i + 2);
       const field = { name, value, ...(expiresAtMs !== NO_END && { expiresAtMs }) };
-      if (fieldBytes(field) > most) {
-        leftOut.addRefused(key, `a field has ${fieldBytes(field)} bytes, at most ${most} are allowed`);
+      if (fieldBytes(field) > max) {
+        leftOut.addRefused(key, `a field has ${fieldBytes(field)} bytes, at most ${max} are allowed`);
         return void spool.close();
       }
       out.string(name).string(value).time(expiresAtMs);

@@ -89,11 +89,11 @@ export class RedisSource {
 
   /** The database prefix counts towards the maximum key length. */
   private inDatabase(database: number, records: readonly KvRecord[]): readonly KvRecord[] {
-    const most = LIMITS.maxKeyBytes - markOf(database).length;
+    const max = LIMITS.maxKeyBytes - markOf(database).length;
     for (const { key } of records) {
-      if (key.length > most) this.leftOut.addRefused(key, `in database ${database} a key has at most ${most} bytes`);
+      if (key.length > max) this.leftOut.addRefused(key, `in database ${database} a key has at most ${max} bytes`);
     }
-    const taken = records.filter(({ key }) => key.length <= most);
+    const taken = records.filter(({ key }) => key.length <= max);
     return taken.map((record) => ({ ...record, key: Buffer.from(keyIn(database, record.key)) }));
   }
 }

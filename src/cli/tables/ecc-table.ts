@@ -26,10 +26,10 @@ const FIRST = ['node', 'role', 'in sync', 'keys', 'bytes', 'resident', 'uptime',
 /**
  * Formats one row per node, followed by the totals. `in sync` counts the groups in which the node is in sync, out of
  * those in which it has a shard position.
- * @param room The maximum line width in characters.
+ * @param maxColumns The maximum line width in characters.
  */
-export function eccTable(nodes: readonly NodeReport[], map: MapReport, room: number): string {
-  return fittingTable(COLUMNS, [...nodes.map((node) => row(node, map)), total(nodes)], FIRST, room);
+export function eccTable(nodes: readonly NodeReport[], map: MapReport, maxColumns: number): string {
+  return fittingTable(COLUMNS, [...nodes.map((node) => row(node, map)), total(nodes)], FIRST, maxColumns);
 }
 
 function row(node: NodeReport, map: MapReport): Cell[] {
@@ -61,10 +61,10 @@ function total(nodes: readonly NodeReport[]): Cell[] {
  * map may still list as in sync.
  */
 function inSync({ nodeId, ecc }: NodeReport, { groups }: MapReport): string {
-  const places = groups.flatMap(({ positions }) => positions.filter(({ holder }) => holder === nodeId));
-  if (places.length === 0) return '-';
-  const own = places.filter(({ state, incarnation }) => state === 'in-sync' && incarnation === ecc?.incarnation);
-  return `${own.length} of ${places.length}`;
+  const positions = groups.flatMap(({ positions }) => positions.filter(({ holder }) => holder === nodeId));
+  if (positions.length === 0) return '-';
+  const own = positions.filter(({ state, incarnation }) => state === 'in-sync' && incarnation === ecc?.incarnation);
+  return `${own.length} of ${positions.length}`;
 }
 
 function dashes(count: number): string[] {

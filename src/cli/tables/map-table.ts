@@ -14,7 +14,7 @@ export function mapTable({ map, nodes }: ClusterReport): string {
   const rows = map.groups.map(({ id, epoch, positions }) => [
     id,
     epoch,
-    ...positions.map((place) => cell(place, down)),
+    ...positions.map((position) => cell(position, down)),
   ]);
   const table = plainTable(['group', 'epoch', ...roles], rows);
   const partitions = map.groups.length * map.k;

@@ -25,27 +25,27 @@ export const COLUMNS: readonly Word[] = [
 const FIRST: readonly Word[] = ['node', 'role', 'reads/s', 'writes/s', 'p99', 'memory', 'resident', 'loop lag', 'hits'];
 /** The number of lines other than list rows: sentences, headings, and the node table without its node rows. */
 const OTHER_LINES = 11;
-const LEAST_ROWS = 3;
+const MIN_ROWS = 3;
 const LONGEST_KEY = 40;
 
 /**
- * @param room The maximum line width in characters.
+ * @param maxColumns The maximum line width in characters.
  * @param lines The number of lines available.
  */
-export function overviewTables(overview: Overview, room: number, lines: number): string {
+export function overviewTables(overview: Overview, maxColumns: number, lines: number): string {
   const { nodes, findings, recovery, busiest, slow, largest, now, summary } = overview;
-  const told = findings.flatMap(({ severity, text, toDo }) => [
+  const findingLines = findings.flatMap(({ severity, text, toDo }) => [
     `${severity === 'problem' ? '!' : '-'} ${text}`,
     ...toDo.map((sentence) => `    ${sentence}`),
   ]);
-  const left = lines - nodes.length - told.length - recovery.length - OTHER_LINES;
-  const rows = Math.max(LEAST_ROWS, Math.floor(left / 3));
+  const left = lines - nodes.length - findingLines.length - recovery.length - OTHER_LINES;
+  const rows = Math.max(MIN_ROWS, Math.floor(left / 3));
   const list = (head: readonly string[], cells: readonly (readonly Cell[])[]): string =>
-    cells.length === 0 ? '' : fittingTable(head, cells.slice(0, rows), head, room);
+    cells.length === 0 ? '' : fittingTable(head, cells.slice(0, rows), head, maxColumns);
   return [
     summary,
-    [...told, ...recovery].join('\n'),
-    fittingTable(COLUMNS, [...nodes.map(row), total(overview)], FIRST, room),
+    [...findingLines, ...recovery].join('\n'),
+    fittingTable(COLUMNS, [...nodes.map(row), total(overview)], FIRST, maxColumns),
     list(
       ['hot key', 'ops/s', 'share'],
       busiest.map(({ key, perSecond, share }) => [legible(key, LONGEST_KEY), rate(perSecond), percent(share)]),

@@ -12,7 +12,7 @@ import {
   TAKE_NOTE,
   undoneSentence,
   versionSentence,
-  waitingPlaces,
+  waitingSlots,
 } from '../../reports/status/sentences.js';
 import { presentResident } from '../../reports/resident.js';
 import { eccTable } from './ecc-table.js';
@@ -38,15 +38,16 @@ const COLUMNS = [
 /** The columns shown on a narrow terminal, most important first. */
 const FIRST = ['node', 'role', 'keys', 'bytes', 'resident', 'uptime', 'pid', 'client'];
 
-/** @param room The maximum line width in characters. */
-export function statusTable(report: ClusterReport, room = Infinity): string {
+/** @param maxColumns The maximum line width in characters. */
+export function statusTable(report: ClusterReport, maxColumns = Infinity): string {
   const { nodes, map } = report;
-  const table = map === undefined ? fittingTable(COLUMNS, nodes.map(row), FIRST, room) : eccTable(nodes, map, room);
+  const table =
+    map === undefined ? fittingTable(COLUMNS, nodes.map(row), FIRST, maxColumns) : eccTable(nodes, map, maxColumns);
   const disks = diskProblems(report).map((lack) => `${lack}; ${MORE_DISK}`);
   const lines = [
     ...obstacles(report),
     ...recoveryLines(nodes),
-    ...waitingPlaces(report),
+    ...waitingSlots(report),
     ...disks,
     ...guaranteeLines(report),
   ];

@@ -19,14 +19,14 @@ export function narrowTable(head: readonly string[], rows: readonly (readonly Ce
 }
 
 /**
- * Formats a table like `plainTable`, dropping the least important columns until it fits in `room` characters.
+ * Formats a table like `plainTable`, dropping the least important columns until it fits in `maxColumns` characters.
  * @param first Column names, most important first. Unlisted columns are dropped before these.
  */
 export function fittingTable(
   head: readonly string[],
   rows: readonly (readonly Cell[])[],
   first: readonly string[],
-  room: number,
+  maxColumns: number,
 ): string {
   const rank = (name: string): number =>
     first.includes(name) ? first.indexOf(name) : head.length + head.indexOf(name);
@@ -37,7 +37,8 @@ export function fittingTable(
       kept.map((i) => head[i] ?? ''),
       rows.map((row) => kept.map((i) => row[i] ?? '')),
     );
-    if (kept.length === 1 || Math.max(...table.split('\n').map((line) => line.trimEnd().length)) <= room) return table;
+    if (kept.length === 1 || Math.max(...table.split('\n').map((line) => line.trimEnd().length)) <= maxColumns)
+      return table;
     kept = kept.filter((i) => i !== out);
   }
   return plainTable(head, rows);

@@ -116,9 +116,9 @@ export class Copies {
   remove(copy: Copy | undefined): void {
     if (copy === undefined) return;
     const { older, newer, nextInBucket } = copy;
-    const place = copy.hash & (this.buckets.length - 1);
-    let before = this.buckets[place];
-    if (before === copy) this.buckets[place] = nextInBucket;
+    const index = copy.hash & (this.buckets.length - 1);
+    let before = this.buckets[index];
+    if (before === copy) this.buckets[index] = nextInBucket;
     else {
       while (before !== undefined && before.nextInBucket !== copy) before = before.nextInBucket;
       if (before !== undefined) before.nextInBucket = nextInBucket;
@@ -142,9 +142,9 @@ export class Copies {
   }
 
   private putInBucket(copy: Copy): void {
-    const place = copy.hash & (this.buckets.length - 1);
-    copy.nextInBucket = this.buckets[place];
-    this.buckets[place] = copy;
+    const index = copy.hash & (this.buckets.length - 1);
+    copy.nextInBucket = this.buckets[index];
+    this.buckets[index] = copy;
   }
 
   private grow(): void {

@@ -36,12 +36,12 @@ const RENEW_MS = PROMISE_MS / 3;
 /** A client that has not read for this long stops renewing, so that it does not delay writers. */
 const IDLE_MS = 2_000;
 /** Once a node's reply is overdue by this long, reads take the normal path. The next renewal detects this. */
-const PATIENCE_MS = 200;
-export const LONGEST_NEAR_MS = PATIENCE_MS + RENEW_MS;
+const MAX_WAIT_MS = 200;
+export const LONGEST_NEAR_MS = MAX_WAIT_MS + RENEW_MS;
 /** The backoff before reconnecting to a node whose link closed or that refused the link. */
 const PAUSE_MS = { ended: 500, refused: 5_000 };
 /** How long hits may be served without yielding to the event loop, which delivers invalidations. */
-const TURN_MS = 1;
+const SLICE_MS = 1;
 /** Stands for all keys among the names being written. No real key is empty. */
 const EVERY_NAME = '';
 
@@ -105,7 +105,7 @@ export class NearCache {
         });
       }),
     };
-    return this.readAtMs - this.turn.sinceMs < TURN_MS ? undefined : this.turn.next;
+    return this.readAtMs - this.turn.sinceMs < SLICE_MS ? undefined : this.turn.next;
   }
 
   /**
@@ -117,7 +117,7 @@ export class NearCache {
   fetch(name: string, key: Uint8Array, onFound: OnFound): boolean {
     const address = this.deps.primaryOf(key);
     const node = address === undefined ? undefined : this.nodes.to(address);
-    if (node?.link.isReady !== true || node.holding.owesSinceMs < this.readAtMs - PATIENCE_MS) return false;
+    if (node?.link.isReady !== true || node.holding.owesSinceMs < this.readAtMs - MAX_WAIT_MS) return false;
     if (this.isWritten(name)) return false;
     node.holding.read(name, key, onFound);
     this.timer ??= setTimeout(() => this.renew(), RENEW_MS);
@@ -158,7 +158,7 @@ export class NearCache {
     const { hits } = this.counts;
     const atMs = nowMs();
     for (const { link, holding } of this.nodes.all) {
-      holding.giveUp(atMs - PATIENCE_MS);
+      holding.giveUp(atMs - MAX_WAIT_MS);
       if (link.isReady && holding.renew(hits - this.reportedHits)) this.reportedHits = hits;
     }
     this.timer = atMs - this.readAtMs > IDLE_MS ? undefined : setTimeout(() => this.renew(), RENEW_MS);

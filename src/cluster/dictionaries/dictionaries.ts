@@ -8,7 +8,7 @@
  */
 import { LIMITS } from '../../base/limits.js';
 import type { ClusterMap, GroupMember } from '../map/cluster-map.js';
-import { lives, type Observations } from '../map/observations.js';
+import { incarnations, type Observations } from '../map/observations.js';
 
 export interface Dictionary {
   readonly number: number;
@@ -89,7 +89,7 @@ export function planDictionaryDrop(
     const heartbeat = observed.nodes.get(member.nodeId)?.heartbeat;
     return (
       heartbeat !== undefined &&
-      lives(observed, member) &&
+      incarnations(observed, member) &&
       heartbeat.mapIndex >= Math.max(sinceIndex, observed.mapIndex) &&
       heartbeat.packedFrom > closed
     );

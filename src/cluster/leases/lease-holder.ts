@@ -49,8 +49,8 @@ export class LeaseHolder {
 
   /** Returns the new grant, or undefined if the reply does not extend the previous one. */
   onReply(reply: HeartbeatReply): LeaseGrant | undefined {
-    const isToAnotherLife = reply.incarnation !== this.incarnation;
-    if (isToAnotherLife) return undefined;
+    const isForOtherIncarnation = reply.incarnation !== this.incarnation;
+    if (isForOtherIncarnation) return undefined;
     const sentMs = this.sentMs.get(reply.sequence);
     const isUnknown = sentMs === undefined;
     if (isUnknown) return undefined;

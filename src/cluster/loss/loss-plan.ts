@@ -31,7 +31,7 @@ import {
 import { departedThatMayReturn, mayReturn } from '../map/former-members.js';
 import type { UnavailableGroup } from '../leases/heartbeat.js';
 import type { MapCommand } from '../map/map-commands.js';
-import { isAlive, isGone, leaseIsOver, lives, type Observations } from '../map/observations.js';
+import { isAlive, isGone, hasLeaseExpired, incarnations, type Observations } from '../map/observations.js';
 import { isSalvageable, planSalvage, type RollBackSource, rollBackSources } from './retained-plan.js';
 import { successorOf, journalsToRollBackTo } from './saved-copies.js';
 
@@ -62,7 +62,7 @@ export interface LossPreview extends UnavailableGroup {
 }
 
 /** The number of heartbeat timeouts for which a silent member is awaited under `--on-loss reset`. */
-const RESET_PATIENCE_TIMEOUTS = 10;
+const RESET_WAIT_TIMEOUTS = 10;
 
 /** @param groups The groups to examine. */
 export function unavailableGroupsOf(
@@ -109,10 +109,10 @@ export function isUndoDue(group: Group, k: number, observed: Observations): bool
 function lossOf(group: Group, k: number, observed: Observations): UnavailableGroup | undefined {
   const trouble = unavailabilityOf(group, k, observed);
   if (trouble !== undefined) return trouble.isLost && !isSalvageable(group, k, trouble, observed) ? trouble : undefined;
-  if (!group.inSync.every((member) => lives(observed, member))) return undefined;
+  if (!group.inSync.every((member) => incarnations(observed, member))) return undefined;
   const { id, epoch, inSync } = group;
   const isDamaged = inSync.some(({ nodeId }) =>
-    observed.nodes.get(nodeId)?.heartbeat.damaged.some((told) => told.group === id && told.epoch === epoch),
+    observed.nodes.get(nodeId)?.heartbeat.damaged.some((reported) => reported.group === id && reported.epoch === epoch),
   );
   return isDamaged ? { group: id, epoch, over: [], silent: [], isLost: true } : undefined;
 }
@@ -174,9 +174,9 @@ export function planAcceptLoss(map: ClusterMap, group: Group, observed: Observat
   const decided = withRollBack(previewLoss(group, map.k, trouble, observed), asked?.rollBackTo);
   if (decided === undefined) return undefined;
   const { survivors, fates, missing, sources } = decided;
-  const isUnheard = survivors.some((member) => !lives(observed, member));
+  const isUnheard = survivors.some((member) => !incarnations(observed, member));
   const leaves = group.inSync.filter((member) => !survivors.some((other) => sameMember(other, member)));
-  const leasesRun = leaves.some((member) => !leaseIsOver(observed, group, member));
+  const leasesRun = leaves.some((member) => !hasLeaseExpired(observed, group, member));
   if (isUnheard || leasesRun || missing.length > 0) return undefined;
   const beginners = group.holders.slice(0, map.k).flatMap((nodeId, position) => {
     const incarnation = observed.nodes.get(nodeId)?.incarnation;
@@ -201,7 +201,7 @@ function isResetDue(group: Group, k: number, { over, silent }: UnavailableGroup,
   const departed = departedThatMayReturn(group, observed).length;
   if (over.length > 0 && group.inSync.length - over.length + departed >= neededMembers(group, k)) return false;
   const { nowMs, leadsSinceMs, nodes, timings, lossPolicy } = observed;
-  const patienceMs = RESET_PATIENCE_TIMEOUTS * timings.heartbeatTimeoutMs;
-  const isAwaited = silent.some((id) => nowMs - (nodes.get(id)?.lastHeardMs ?? leadsSinceMs) < patienceMs);
+  const maxWaitMs = RESET_WAIT_TIMEOUTS * timings.heartbeatTimeoutMs;
+  const isAwaited = silent.some((id) => nowMs - (nodes.get(id)?.lastHeardMs ?? leadsSinceMs) < maxWaitMs);
   return lossPolicy === 'reset' && !isAwaited;
 }

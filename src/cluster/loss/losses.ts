@@ -6,7 +6,7 @@ import type { NodeId } from '../../base/ids.js';
 import { type ClusterMap, inSyncMember, type LossNotice } from '../map/cluster-map.js';
 
 /** A node's own id and incarnation. */
-interface Life {
+interface NodeIncarnation {
   readonly nodeId: NodeId;
   readonly incarnation: number;
 }
@@ -19,7 +19,7 @@ export function groupsThatLost(
   how: Exclude<LossNotice, 'none'>,
   before: ClusterMap | undefined,
   after: ClusterMap,
-  self: Life,
+  self: NodeIncarnation,
 ): number[] {
   const begun = after.groups.filter((group) => {
     const earlier = before?.groups[group.id]?.lossGeneration ?? 0;

@@ -25,8 +25,8 @@ import {
   isAlive,
   isSucceededBy,
   isTakenOut,
-  leaseIsOver,
-  lives,
+  hasLeaseExpired,
+  incarnations,
   mayLeave,
   type Observations,
 } from '../map/observations.js';
@@ -36,7 +36,7 @@ import { successorOf, journalsToRollBackTo, runningIncarnationOf, staleMembers }
  * How long the other nodes are awaited after the last successor, in multiples of the heartbeat timeout. A node that
  * came later would have to resync.
  */
-const PATIENCE = 10;
+const RESUME_WAIT_TIMEOUTS = 10;
 
 export function planResume(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   const successions = dueSuccessions(map, group, observed);
@@ -44,8 +44,8 @@ export function planResume(map: ClusterMap, group: Group, observed: Observations
   // A stale member leaves first: successors that have resumed no longer report the copies that show it to be stale.
   const [stale] = group.inSync.length > map.k ? staleMembers(observed, group) : [];
   if (stale !== undefined) {
-    const mayGo = mayLeave(observed, group, map.k, stale);
-    return mayGo ? { type: 'remove', group: group.id, epoch: group.epoch, member: stale } : undefined;
+    const canLeave = mayLeave(observed, group, map.k, stale);
+    return canLeave ? { type: 'remove', group: group.id, epoch: group.epoch, member: stale } : undefined;
   }
   const mayStillAnswer = displacedBy(successions, group, map.k).some(
     (acting) => !mayLeave(observed, group, map.k, acting),
@@ -76,7 +76,7 @@ export function planUndo({ k }: ClusterMap, group: Group, observed: Observations
 }
 
 /** Whether a cold start has to leave the group alone: copies on disks are enough for it, may be, or need an operator's decision. */
-export function mayGoOnFromDisks(group: Group, k: number, observed: Observations): boolean {
+export function mayResumeFromDisks(group: Group, k: number, observed: Observations): boolean {
   const copies = successionsOf(group.inSync, group, observed).length + departedThatMayReturn(group, observed).length;
   return copies >= neededMembers(group, k) || isUndoDue(group, k, observed) || staleMembers(observed, group).length > 0;
 }
@@ -87,11 +87,11 @@ function dueSuccessions(map: ClusterMap, group: Group, observed: Observations): 
   // mid-request.
   const successions = successionsOf([...group.inSync, ...(isEnough ? [] : departedMembers(group))], group, observed);
   if (successions.length === 0) return [];
-  const leasesRun = successions.some(({ member }) => !leaseIsOver(observed, group, member));
+  const leasesRun = successions.some(({ member }) => !hasLeaseExpired(observed, group, member));
   if (leasesRun) return [];
   if (isEnough) return successions;
   if (mayMoreCome(successions, observed)) return [];
-  const living = group.inSync.filter((member) => lives(observed, member)).length;
+  const living = group.inSync.filter((member) => incarnations(observed, member)).length;
   const areTooFew = living + successions.length < neededMembers(group, map.k);
   return areTooFew && !areSurvivors(map, group, observed) ? [] : successions;
 }
@@ -115,7 +115,7 @@ function mayMoreCome(successions: readonly Succession[], observed: Observations)
   const { members, nodes, nowMs, timings } = observed;
   if (members.every((nodeId) => isAlive(observed, nodeId))) return false;
   const lastCameMs = Math.max(...successions.map(({ member }) => nodes.get(member.nodeId)?.sinceMs ?? 0));
-  return nowMs - lastCameMs < PATIENCE * timings.heartbeatTimeoutMs;
+  return nowMs - lastCameMs < RESUME_WAIT_TIMEOUTS * timings.heartbeatTimeoutMs;
 }
 
 /**
@@ -125,6 +125,6 @@ function mayMoreCome(successions: readonly Succession[], observed: Observations)
 function areSurvivors({ groups, k }: ClusterMap, group: Group, observed: Observations): boolean {
   if (unavailabilityOf(group, k, observed)?.isLost !== true) return false;
   const isNeverSucceeded = (member: GroupMember): boolean =>
-    lives(observed, member) || (isTakenOut(observed, member.nodeId) && !isSucceededBy(observed, member));
+    incarnations(observed, member) || (isTakenOut(observed, member.nodeId) && !isSucceededBy(observed, member));
   return groups.some(({ inSync }) => inSync.some(isNeverSucceeded));
 }

@@ -7,7 +7,7 @@ import type { RetainedPartition, RetainedReport, UnavailableGroup } from '../lea
 import { type Group, type GroupMember, inSyncMember, membersOf, shardPositionOf } from '../map/cluster-map.js';
 import { type CompleteLearner, declaredLearners } from '../map/complete-learners.js';
 import type { MapCommand } from '../map/map-commands.js';
-import { isAlive, isGone, isTakenOut, leaseIsOver, lives, type Observations } from '../map/observations.js';
+import { isAlive, isGone, isTakenOut, hasLeaseExpired, incarnations, type Observations } from '../map/observations.js';
 import { successorOf } from './saved-copies.js';
 
 /** A retained copy to which orphaned partitions can be rolled back. */
@@ -34,7 +34,7 @@ export function isSalvageable(group: Group, k: number, trouble: UnavailableGroup
 /** Plans the command for a group for which `isSalvageable` holds. */
 export function planSalvage(group: Group, { over }: UnavailableGroup, observed: Observations): MapCommand | undefined {
   const isDue = group.inSync.every((member) =>
-    over.includes(member.nodeId) ? leaseIsOver(observed, group, member) : lives(observed, member),
+    over.includes(member.nodeId) ? hasLeaseExpired(observed, group, member) : incarnations(observed, member),
   );
   const survivors = group.inSync.filter(({ nodeId }) => !over.includes(nodeId));
   return isDue ? { type: 'salvage', group: group.id, epoch: group.epoch, survivors } : undefined;
@@ -44,8 +44,8 @@ export function planSalvage(group: Group, { over }: UnavailableGroup, observed: 
 export function orphansFor(group: Group, k: number, { nodeId }: GroupMember, observed: Observations): number[] {
   const copy = retainersOf(group, observed).find(({ member }) => member.nodeId === nodeId)?.copy;
   if (copy === undefined) return [];
-  const place = shardPositionOf(group, nodeId);
-  const orphans = orphansOf(group, k, observed).filter((position) => place >= k || place === position);
+  const shardPosition = shardPositionOf(group, nodeId);
+  const orphans = orphansOf(group, k, observed).filter((position) => shardPosition >= k || shardPosition === position);
   return orphans.every((orphan) => copy.partitions.some(({ position }) => position === orphan)) ? orphans : [];
 }
 

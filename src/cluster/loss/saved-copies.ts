@@ -71,7 +71,7 @@ export function reportedCopyOf(
 ): SavedIncarnation | undefined {
   const { nodes, clusterVersion } = observed;
   const resumes = featuresOf(clusterVersion).resume ? (nodes.get(member.nodeId)?.heartbeat.resumes ?? []) : [];
-  return resumes.find((life) => life.group === id && life.incarnation === member.incarnation);
+  return resumes.find((reporter) => reporter.group === id && reporter.incarnation === member.incarnation);
 }
 
 function copyOf(observed: Observations, group: Group, member: GroupMember): SavedIncarnation | undefined {

@@ -91,8 +91,8 @@ function createGroups(map: ClusterMap, { k, m, groups, members }: CommandOf<'cre
   if (isCreated) return map;
   const isUnusable = groups.length === 0 || checkCode(k, m, k + m) !== undefined;
   if (isUnusable) return map;
-  const namesANodeTwice = repeats(members.map(({ nodeId }) => nodeId));
-  if (namesANodeTwice) return map;
+  const hasDuplicateNode = repeats(members.map(({ nodeId }) => nodeId));
+  if (hasDuplicateNode) return map;
   const isIncomplete = !groups.every(
     (holders) => holders.length === k + m && holders.every((id) => isNamed(members, id)),
   );
@@ -130,8 +130,8 @@ function remove(group: Group, { epoch, member, keepsCopy }: CommandOf<'remove'>,
 function forgetFormer(group: Group, { epoch, members }: CommandOf<'forget-former'>): Group {
   const isOfAnotherEpoch = epoch !== group.epoch;
   if (isOfAnotherEpoch) return group;
-  const namesAStranger = members.length === 0 || !members.every((member) => isFormer(group, member));
-  if (namesAStranger) return group;
+  const namesUnknownMember = members.length === 0 || !members.every((member) => isFormer(group, member));
+  if (namesUnknownMember) return group;
   return withFormer(group, group.former?.filter(({ nodeId }) => !isNamed(members, nodeId)) ?? []);
 }
 
@@ -153,15 +153,15 @@ function resume(group: Group, command: CommandOf<'resume'>, k: number): Group {
   const isOfAnotherEpoch = epoch !== group.epoch;
   if (isOfAnotherEpoch) return group;
   const candidates = [...group.inSync, ...departedMembers(group)];
-  const namesAStranger = !successions.every(({ member }) => candidates.some((other) => sameMember(other, member)));
-  if (namesAStranger) return group;
+  const namesUnknownMember = !successions.every(({ member }) => candidates.some((other) => sameMember(other, member)));
+  if (namesUnknownMember) return group;
   const succeeded = successions.map(({ member }) => member);
-  const listsAStranger = !former.every(
+  const listsUnknownMember = !former.every(
     (member) => isFormer(group, member) || succeeded.some((other) => sameMember(other, member)),
   );
-  if (listsAStranger) return group;
-  const namesANodeTwice = [succeeded, former].some((members) => repeats(members.map(({ nodeId }) => nodeId)));
-  if (namesANodeTwice) return group;
+  if (listsUnknownMember) return group;
+  const hasDuplicateNode = [succeeded, former].some((members) => repeats(members.map(({ nodeId }) => nodeId)));
+  if (hasDuplicateNode) return group;
   const heirs = successions.map(({ member, heir }) => ({ nodeId: member.nodeId, incarnation: heir }));
   const inSync = [...group.inSync.filter(({ nodeId }) => !isNamed(heirs, nodeId)), ...heirs];
   return reconfigure(withFormer(group, former), k, { inSync });
@@ -170,8 +170,10 @@ function resume(group: Group, command: CommandOf<'resume'>, k: number): Group {
 function undo(group: Group, { epoch, successions }: CommandOf<'undo'>, k: number): Group {
   const isOfAnotherEpoch = epoch !== group.epoch;
   if (isOfAnotherEpoch) return group;
-  const namesAStranger = !successions.every(({ member }) => group.inSync.some((other) => sameMember(other, member)));
-  if (namesAStranger || repeats(successions.map(({ member }) => member.nodeId))) return group;
+  const namesUnknownMember = !successions.every(({ member }) =>
+    group.inSync.some((other) => sameMember(other, member)),
+  );
+  if (namesUnknownMember || repeats(successions.map(({ member }) => member.nodeId))) return group;
   const areTooFew = successions.length < neededMembers(group, k);
   if (areTooFew) return group;
   return reconfigure(withFormer(group, []), k, {
@@ -205,10 +207,10 @@ function beginMove(group: Group, command: CommandOf<'begin-move'>, k: number, ra
   const { epoch, member, position } = command;
   const isOfAnotherEpoch = epoch !== group.epoch;
   if (isOfAnotherEpoch) return group;
-  const isNoPlace = position >= group.holders.length;
-  if (isNoPlace) return group;
-  const hasAPlace = shardPositionOf(group, member.nodeId) >= 0;
-  if (hasAPlace) return group;
+  const isInvalidPosition = position >= group.holders.length;
+  if (isInvalidPosition) return group;
+  const hasPosition = shardPositionOf(group, member.nodeId) >= 0;
+  if (hasPosition) return group;
   const isIncomplete = group.inSync.length < group.holders.length || group.joining.length > 0;
   if (isIncomplete) return group;
   const moving = { ...group, joining: [{ ...member, joinIndex: raftIndex, takes: position }] };
@@ -298,10 +300,10 @@ function coldStart(map: ClusterMap, { epochs, members }: CommandOf<'cold-start'>
   const emptied = groups.filter(({ id }) => epochs[id] !== SPARED);
   const isOfOtherEpochs = epochs.length !== groups.length || emptied.some(({ id, epoch }) => epochs[id] !== epoch);
   if (isOfOtherEpochs) return map;
-  const namesANodeTwice = repeats(members.map(({ nodeId }) => nodeId));
-  if (namesANodeTwice) return map;
-  const somebodyMayReturn = !groups.every((group) => isSucceeded(group, members));
-  if (somebodyMayReturn) return map;
+  const hasDuplicateNode = repeats(members.map(({ nodeId }) => nodeId));
+  if (hasDuplicateNode) return map;
+  const memberMayReturn = !groups.every((group) => isSucceeded(group, members));
+  if (memberMayReturn) return map;
   const startsWithTooFew = emptied.some(({ holders }) => holders.filter((id) => isNamed(members, id)).length < k);
   if (startsWithTooFew) return map;
   return {
@@ -332,8 +334,8 @@ function salvage(group: Group, { epoch, survivors }: CommandOf<'salvage'>, k: nu
   const isOfAnotherEpoch = epoch !== group.epoch;
   if (isOfAnotherEpoch) return group;
   const inSync = group.inSync.filter((member) => survivors.some((other) => sameMember(other, member)));
-  const namesAStranger = inSync.length !== survivors.length;
-  if (namesAStranger) return group;
+  const namesUnknownMember = inSync.length !== survivors.length;
+  if (namesUnknownMember) return group;
   const isNoLoss = inSync.length >= neededMembers(group, k);
   if (isNoLoss || !hasParityHolder(group, k, inSync)) return group;
   return reconfigure(withFormer(group, []), k, { inSync, joining: [], isSalvaging: true });
@@ -370,10 +372,10 @@ function acceptLoss(group: Group, command: CommandOf<'accept-loss'>, k: number):
   const { epoch, survivors, beginners } = command;
   const isOfAnotherEpoch = epoch !== group.epoch;
   if (isOfAnotherEpoch) return group;
-  const namesANodeTwice = repeats([...survivors, ...beginners].map(({ nodeId }) => nodeId));
-  if (namesANodeTwice) return group;
-  const namesAStranger = !survivors.every((member) => group.inSync.some((other) => sameMember(other, member)));
-  if (namesAStranger) return group;
+  const hasDuplicateNode = repeats([...survivors, ...beginners].map(({ nodeId }) => nodeId));
+  if (hasDuplicateNode) return group;
+  const namesUnknownMember = !survivors.every((member) => group.inSync.some((other) => sameMember(other, member)));
+  if (namesUnknownMember) return group;
   // If all members stay, only shards are lost.
   const isNoLoss = survivors.length >= neededMembers(group, k) && survivors.length < group.inSync.length;
   if (isNoLoss) return group;

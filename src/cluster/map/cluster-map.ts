@@ -160,8 +160,8 @@ export function primaryOf(group: Group, position: number): GroupMember | undefin
  */
 export function learnersOf(group: Group, k: number, position: number): readonly JoiningMember[] {
   return group.joining.filter(({ nodeId }) => {
-    const place = shardPositionOf(group, nodeId);
-    return place === position || place >= k;
+    const shardPosition = shardPositionOf(group, nodeId);
+    return shardPosition === position || shardPosition >= k;
   });
 }
 

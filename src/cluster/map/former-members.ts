@@ -17,7 +17,7 @@ import {
 import { featuresOf } from '../../compat/features.js';
 import type { Heartbeat } from '../leases/heartbeat.js';
 import type { MapCommand, Succession } from './map-commands.js';
-import { isSucceededBy, isTakenOut, lives, type Observations } from './observations.js';
+import { isSucceededBy, isTakenOut, incarnations, type Observations } from './observations.js';
 import { isOnDisk, reportedCopyOf } from '../loss/saved-copies.js';
 
 /** Returns the command that removes a live member that has asked to leave. */
@@ -55,7 +55,7 @@ export function planForgetting(group: Group, k: number, observed: Observations):
   if (former === undefined || !canDoWithoutFormer(group, k, observed)) return undefined;
   const heartbeats = livingHeartbeats(group, observed);
   const isAdopting = heartbeats.some(
-    ({ resumes, adopting }) => adopting.includes(id) || resumes.some((life) => life.group === id),
+    ({ resumes, adopting }) => adopting.includes(id) || resumes.some((member) => member.group === id),
   );
   if (isAdopting) return undefined;
   const isAwaited = heartbeats.some(({ commitsWaiting }) => commitsWaiting.includes(id));
@@ -82,6 +82,6 @@ export function mayReturn(observed: Observations, group: Group, member: GroupMem
 
 function livingHeartbeats({ inSync }: Group, observed: Observations): readonly Heartbeat[] {
   return inSync.flatMap((member) =>
-    lives(observed, member) ? (observed.nodes.get(member.nodeId)?.heartbeat ?? []) : [],
+    incarnations(observed, member) ? (observed.nodes.get(member.nodeId)?.heartbeat ?? []) : [],
   );
 }

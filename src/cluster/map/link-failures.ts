@@ -9,7 +9,7 @@
 import type { NodeId } from '../../base/ids.js';
 import { inSyncMember, learnersOf, membersOf, primaryOf, type ClusterMap, type Group } from './cluster-map.js';
 import type { GroupMember, JoiningMember } from './cluster-map.js';
-import { isAlive, lives, type Observations } from './observations.js';
+import { isAlive, incarnations, type Observations } from './observations.js';
 
 /**
  * A link counts as late after this share of the link timeout. The links of a faulty node time out in different
@@ -50,7 +50,7 @@ export function linkVictim(map: ClusterMap, group: Group, observed: Observations
   const isYoung =
     observed.nowMs - (observed.epochsSinceMs[group.id] ?? observed.nowMs) < observed.timings.linkTimeoutMs;
   const ends = isYoung ? [] : linksOf(group, map.k).flatMap((link) => (includesLink(broken, link) ? link : []));
-  const learner = group.joining.find((joining) => ends.includes(joining.nodeId) && lives(observed, joining));
+  const learner = group.joining.find((joining) => ends.includes(joining.nodeId) && incarnations(observed, joining));
   if (learner !== undefined) return { type: 'learner', learner };
   const [member] = [...victims]
     .filter((nodeId) => isolated.has(nodeId) || ends.includes(nodeId))
@@ -184,7 +184,7 @@ function isDisconnected(observed: Observations, [a, b]: Link, timeouts: number):
 /** Returns whether `from` has reported no connection to `to` since `latestMs` or earlier. */
 function lacks(observed: Observations, from: NodeId, to: NodeId, latestMs = Infinity): boolean {
   const reported = observed.nodes.get(from)?.disconnections ?? [];
-  return reported.some((peer) => peer.nodeId === to && lives(observed, peer) && peer.sinceMs <= latestMs);
+  return reported.some((peer) => peer.nodeId === to && incarnations(observed, peer) && peer.sinceMs <= latestMs);
 }
 
 /** Ends that are late with their heartbeats are late with all they do. */

@@ -192,9 +192,9 @@ function readLearner(reader: ByteReader, withMoves: boolean): JoiningMember {
 }
 
 function readLossNotice(reader: ByteReader): LossNotice {
-  const place = reader.uint8();
-  const notice = LOSS_NOTICES[place];
-  if (notice === undefined) throw new MalformedBytes(`no loss notice has number ${place}`);
+  const index = reader.uint8();
+  const notice = LOSS_NOTICES[index];
+  if (notice === undefined) throw new MalformedBytes(`no loss notice has number ${index}`);
   return notice;
 }
 

@@ -9,7 +9,7 @@
  * permanently lost holders, and admit returning nodes as learners.
  *
  * Complete learners are promoted a few at a time, when nothing else is in progress, nothing has changed for a moment
- * ({@link isCalm}) and no primary has just been asked to relinquish a group ({@link groupsToBeLetGo}). A change that
+ * ({@link isQuiescent}) and no primary has just been asked to relinquish a group ({@link groupsToBeLetGo}). A change that
  * takes a partition from a live primary waits for its graceful handover (planned-hand-over.ts).
  *
  * I4(c): a primary is removed only once its lease has expired or it has relinquished the group; see {@link mayLeave}.
@@ -42,8 +42,8 @@ import {
   isSilent,
   isSucceededBy,
   isTakenOut,
-  leaseIsOver,
-  lives,
+  hasLeaseExpired,
+  incarnations,
   mayLeave,
   primaryRoles,
   remains,
@@ -52,14 +52,14 @@ import type { Observations } from './observations.js';
 import {
   maxConcurrentGroups,
   groupsToBeLetGo,
-  isCalm,
+  isQuiescent,
   isHandedOver,
   isLeaving,
   leavingMembers,
   restlessGroups,
 } from '../placement/planned-hand-over.js';
 import { planReplacement } from '../placement/replacement-plan.js';
-import { mayGoOnFromDisks, planResume, planUndo, primariesToDisplace } from '../loss/resume-plan.js';
+import { mayResumeFromDisks, planResume, planUndo, primariesToDisplace } from '../loss/resume-plan.js';
 import { orphansFor } from '../loss/retained-plan.js';
 import { successorOf } from '../loss/saved-copies.js';
 import { lacksWorkers, machinesOf } from '../membership/machines.js';
@@ -75,13 +75,13 @@ const FLOOR_MARGIN = 2 ** 20;
  * How long no new node must have appeared before the groups are created without a founder, in multiples of the
  * heartbeat timeout.
  */
-const FOUNDING_PATIENCE = 10;
+const FOUNDING_WAIT_TIMEOUTS = 10;
 
 /**
  * A node must have capacity for this many times its initial number of shard positions. Less than a twentieth of its
  * memory limit is then reserved for them.
  */
-const ROOM_FOR_EACH_PLACE = 16;
+const RESERVES_PER_POSITION = 16;
 
 const NONE: ReadonlySet<number> = new Set();
 
@@ -98,7 +98,7 @@ export function planMapChanges(map: ClusterMap, observed: Observations, inProgre
   const settled = [...new Set([...restlessGroups(map, observed), ...floors])].filter(({ id }) => !inProgress.has(id));
   const urgent = settled.flatMap((group) => listOf(planGroupChange(map, group, observed, indexes)));
   const isBusy = inProgress.size > 0 || groupsToBeLetGo(map, observed).length > 0;
-  if (urgent.length > 0 || isBusy || !isCalm(observed)) return urgent;
+  if (urgent.length > 0 || isBusy || !isQuiescent(observed)) return urgent;
   const promotions = settled.flatMap((group) => listOf(planPromotion(map, group, observed)));
   return promotions.length > 0 ? promotions.slice(0, maxConcurrentGroups(map)) : planMoves(map, observed);
 }
@@ -128,10 +128,10 @@ export function planLetGo(
 ): readonly LetGoRequest[] {
   return restless.flatMap((group) => {
     const leaving = isUndoDue(group, map.k, observed)
-      ? group.inSync.filter((member) => lives(observed, member))
+      ? group.inSync.filter((member) => incarnations(observed, member))
       : [
           ...listOf(troubledMember(map, group, observed)),
-          ...primariesToDisplace(map, group, observed).filter((member) => lives(observed, member)),
+          ...primariesToDisplace(map, group, observed).filter((member) => incarnations(observed, member)),
         ];
     return leaving
       .filter((member) => primaryRoles(group, map.k, member) > 0)
@@ -162,9 +162,9 @@ function planCreation(observed: Observations): MapCommand | undefined {
  * Returns the number of groups per node. Each shard position reserves memory, so under small limits fewer positions
  * leave more for values.
  */
-function groupsPerNode({ nodes, groupsPerNode: most }: Observations, nodeIds: readonly NodeId[], n: number): number {
-  const room = Math.min(...nodeIds.map((nodeId) => nodes.get(nodeId)?.heartbeat.mostPlaces ?? 0));
-  return Math.max(1, Math.min(most, Math.floor(room / (ROOM_FOR_EACH_PLACE * n))));
+function groupsPerNode({ nodes, groupsPerNode: max }: Observations, nodeIds: readonly NodeId[], n: number): number {
+  const capacity = Math.min(...nodeIds.map((nodeId) => nodes.get(nodeId)?.heartbeat.mostPlaces ?? 0));
+  return Math.max(1, Math.min(max, Math.floor(capacity / (RESERVES_PER_POSITION * n))));
 }
 
 /**
@@ -178,12 +178,12 @@ function mayMoreCome(observed: Observations): boolean {
   };
   if (members.every(hasCome) && !lacksWorkers(observed.workers)) return false;
   // The number of groups is permanent, so the planner waits for nodes whose main thread has not reported yet.
-  const isAboutToSpeak = [...nodes].some(
+  const isAboutToReport = [...nodes].some(
     ([nodeId, { heartbeat }]) => isAlive(observed, nodeId) && heartbeat.freeBytes === 0 && heartbeat.mostPlaces === 0,
   );
-  if (isAboutToSpeak) return true;
+  if (isAboutToReport) return true;
   const lastCameMs = Math.max(leadsSinceMs, awakeSinceMs, ...[...nodes.values()].map(({ sinceMs }) => sinceMs));
-  return nowMs - lastCameMs < FOUNDING_PATIENCE * timings.heartbeatTimeoutMs;
+  return nowMs - lastCameMs < FOUNDING_WAIT_TIMEOUTS * timings.heartbeatTimeoutMs;
 }
 
 function planColdStart({ groups, k }: ClusterMap, observed: Observations): MapCommand | undefined {
@@ -191,14 +191,14 @@ function planColdStart({ groups, k }: ClusterMap, observed: Observations): MapCo
   if (groups[0]?.inSync.some((member) => !isSucceededBy(observed, member)) === true) return undefined;
   const holders = new Set(groups.flatMap((group) => group.holders));
   const members = livingMembers(observed, sortedNodeIds([...holders]));
-  const somebodyMayReturn = !groups.every((group) => isSucceeded(group, members));
-  if (somebodyMayReturn) return undefined;
-  const epochs = groups.map((group) => (mayGoOnFromDisks(group, k, observed) ? SPARED : group.epoch));
+  const memberMayReturn = !groups.every((group) => isSucceeded(group, members));
+  if (memberMayReturn) return undefined;
+  const epochs = groups.map((group) => (mayResumeFromDisks(group, k, observed) ? SPARED : group.epoch));
   return epochs.every((epoch) => epoch === SPARED) ? undefined : { type: 'cold-start', epochs, members };
 }
 
 function leasesRun({ groups }: ClusterMap, observed: Observations): boolean {
-  return groups.some((group) => group.inSync.some((member) => !leaseIsOver(observed, group, member)));
+  return groups.some((group) => group.inSync.some((member) => !hasLeaseExpired(observed, group, member)));
 }
 
 function planGroupChange(
@@ -249,7 +249,8 @@ function planRemoval({ k }: ClusterMap, group: Group, observed: Observations): M
 function planAnswer(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   const waiting = group.inSync.find(
     (member) =>
-      hasLetGo(observed, group, member) || (isOverdue(observed, group, member) && leaseIsOver(observed, group, member)),
+      hasLetGo(observed, group, member) ||
+      (isOverdue(observed, group, member) && hasLeaseExpired(observed, group, member)),
   );
   if (waiting === undefined) return undefined;
   const { id, epoch } = group;
@@ -316,14 +317,14 @@ function planStop(map: ClusterMap, group: Group, observed: Observations): MapCom
   const gone = group.joining.find(
     (learner) =>
       isToStayOut(map, observed, learner) ||
-      (learner.takes !== undefined && isMoveOver(observed, group, learner)) ||
+      (learner.takes !== undefined && shouldEndMove(observed, group, learner)) ||
       (!isAlive(observed, learner.nodeId) && isSilent(observed, learner.nodeId)),
   );
   return gone === undefined ? undefined : stopJoining(group, gone);
 }
 
 /** Returns whether a move must be aborted because the newcomer has died or failed, or is itself being drained. */
-function isMoveOver(observed: Observations, group: Group, learner: JoiningMember): boolean {
+function shouldEndMove(observed: Observations, group: Group, learner: JoiningMember): boolean {
   if (observed.emptying.has(learner.nodeId) || isSucceededBy(observed, learner)) return true;
   return isBroken(observed, group, learner);
 }

@@ -40,7 +40,7 @@ import {
 /**
  * The number of earlier incarnations remembered per node, so that a long-delayed heartbeat from one of them is ignored.
  */
-const MAX_EARLIER_LIVES = 16;
+const MAX_EARLIER_INCARNATIONS = 16;
 
 /**
  * The share of the heartbeat interval for which replies reuse one outlook, unless something changes. In a small
@@ -49,7 +49,7 @@ const MAX_EARLIER_LIVES = 16;
 const OUTLOOK_SHARE = 0.2;
 
 /** The planning budget in groups per millisecond, assuming that many of them need attention. */
-const GROUPS_A_MILLISECOND = 50;
+const GROUPS_PER_MS = 50;
 
 /** How long the leader remembers that a node was late. */
 const REMEMBERED_MS = 60_000;
@@ -144,7 +144,7 @@ export class NodeObserver {
   }
 
   /** Returns whether the heartbeat contains something new that a map change or a reply may be waiting for. */
-  isNews(heartbeat: Heartbeat, nowMs: number): boolean {
+  isSignificant(heartbeat: Heartbeat, nowMs: number): boolean {
     const known = this.nodes.get(heartbeat.nodeId);
     if (known?.incarnation !== heartbeat.incarnation || !sameRequests(known.heartbeat, heartbeat)) return true;
     return nowMs - known.lastHeardMs >= known.silenceLimitMs;
@@ -181,21 +181,22 @@ export class NodeObserver {
       const nothing = { leaseMs: 0, exceptGroups: [], letGo: [], troubles: [], handOver: [], leaveRefused: false };
       return { ...nothing, unreachable: [], incarnation, sequence, term: this.term, mapIndex };
     }
-    const isNewLife = known !== undefined && known.incarnation !== incarnation;
-    if (isNewLife) this.earlierIncarnations.set(nodeId, [known.incarnation, ...earlier].slice(0, MAX_EARLIER_LIVES));
+    const isNewIncarnation = known !== undefined && known.incarnation !== incarnation;
+    if (isNewIncarnation)
+      this.earlierIncarnations.set(nodeId, [known.incarnation, ...earlier].slice(0, MAX_EARLIER_INCARNATIONS));
     const isFresh = this.outlook !== undefined && context.nowMs - this.outlook.atMs < this.groupsPause;
-    if (!isFresh && this.isNews(heartbeat, context.nowMs)) this.outlook = undefined;
+    if (!isFresh && this.isSignificant(heartbeat, context.nowMs)) this.outlook = undefined;
     const isOvertaken = known?.incarnation === incarnation && known.heartbeat.sequence > heartbeat.sequence;
     if (!isOvertaken) {
       const silenceLimitMs = this.silenceLimitOf(heartbeat, context.nowMs);
-      const sinceMs = known === undefined || isNewLife ? context.nowMs : known.sinceMs;
+      const sinceMs = known === undefined || isNewIncarnation ? context.nowMs : known.sinceMs;
       const disconnections = disconnectionsOf(heartbeat, this.nodes, context.nowMs);
       const lastHeardMs = context.nowMs;
       this.nodes.set(nodeId, { incarnation, heartbeat, sinceMs, lastHeardMs, silenceLimitMs, disconnections });
     }
 
     const observed = this.observations(context.nowMs);
-    const { aliveNodes, troubles, returns, unreachable } = this.look(observed);
+    const { aliveNodes, troubles, returns, unreachable } = this.check(observed);
     const held = this.held.get(nodeId) ?? [];
     const answer = this.ledger.answer(heartbeat, { ...context, aliveNodes, map: this.map, held });
     const member = { nodeId, incarnation };
@@ -215,7 +216,7 @@ export class NodeObserver {
     };
   }
 
-  private look(observed: Observations): Outlook {
+  private check(observed: Observations): Outlook {
     const { outlook, timings } = this;
     if (outlook !== undefined && observed.nowMs - outlook.atMs < timings.heartbeatMs * OUTLOOK_SHARE) return outlook;
     const next = outlookOf(this.map, observed);
@@ -228,7 +229,7 @@ export class NodeObserver {
    * The interval in milliseconds between two scans of all groups for changes: about ten times the duration of a scan.
    */
   private get groupsPause(): number {
-    return Math.floor(this.map.groups.length / GROUPS_A_MILLISECOND);
+    return Math.floor(this.map.groups.length / GROUPS_PER_MS);
   }
 
   private onAwake(nowMs: number): void {

@@ -117,7 +117,7 @@ function silentMs({ nodes, nowMs, leadsSinceMs }: Observations, nodeId: NodeId):
 }
 
 /** Returns whether that incarnation sends heartbeats. */
-export function lives(observed: Observations, { nodeId, incarnation }: GroupMember): boolean {
+export function incarnations(observed: Observations, { nodeId, incarnation }: GroupMember): boolean {
   return isAlive(observed, nodeId) && observed.nodes.get(nodeId)?.incarnation === incarnation;
 }
 
@@ -195,7 +195,7 @@ export function isQuiet({ nowMs, leadsSinceMs, timings }: Observations): boolean
  * Returns whether every lease of that incarnation for the group has expired by the leader's count, including those from
  * the previous leader (I4 d).
  */
-export function leaseIsOver(observed: Observations, { id }: Group, member: GroupMember): boolean {
+export function hasLeaseExpired(observed: Observations, { id }: Group, member: GroupMember): boolean {
   const { leases, nowMs } = observed;
   return (
     !isQuiet(observed) && !leases.some((lease) => sameMember(lease.member, member) && leaseEndMs(lease, id) > nowMs)
@@ -205,5 +205,5 @@ export function leaseIsOver(observed: Observations, { id }: Group, member: Group
 /** Returns whether the member may leave the group now (I4(c) and (d)). A replica may leave immediately. */
 export function mayLeave(observed: Observations, group: Group, k: number, member: GroupMember): boolean {
   if (primaryRoles(group, k, member) === 0) return true;
-  return !isQuiet(observed) && (leaseIsOver(observed, group, member) || hasLetGo(observed, group, member));
+  return !isQuiet(observed) && (hasLeaseExpired(observed, group, member) || hasLetGo(observed, group, member));
 }

@@ -30,7 +30,7 @@ export type Admission =
 export interface PeerAnswer {
   /** The control address that was queried. */
   readonly address: string;
-  readonly speaker: NodeIdentity;
+  readonly nodeIdentity: NodeIdentity;
 }
 
 /**
@@ -42,18 +42,18 @@ export function decideAdmission(
   founders: readonly Founder[],
   answers: readonly PeerAnswer[],
 ): Admission {
-  const others = answers.filter(({ speaker }) => speaker.incarnation !== self.incarnation);
-  for (const { address, speaker } of others) {
-    if (speaker.nodeId === self.nodeId) {
+  const others = answers.filter(({ nodeIdentity }) => nodeIdentity.incarnation !== self.incarnation);
+  for (const { address, nodeIdentity } of others) {
+    if (nodeIdentity.nodeId === self.nodeId) {
       const message = `a node named ${self.nodeId} is already running at ${address}: stop it, or give this one another --id`;
       return { type: 'refused', refusal: { code: 'NODE_ID_IN_USE', message } };
     }
-    const refusal = refusePeer(self, speaker);
+    const refusal = refusePeer(self, nodeIdentity);
     if (refusal !== undefined) return { type: 'refused', refusal };
   }
-  const members = others.filter(({ speaker }) => speaker.clusterId !== '');
+  const members = others.filter(({ nodeIdentity }) => nodeIdentity.clusterId !== '');
   // A leader of an earlier release would give this worker a vote (I49 b).
-  const knowsWorkers = members.some(({ speaker }) => featuresOf(speaker.clusterVersion).workers);
+  const knowsWorkers = members.some(({ nodeIdentity }) => featuresOf(nodeIdentity.clusterVersion).workers);
   if (isAdditionalWorker(self.nodeId, self) && members.length > 0 && !knowsWorkers) {
     const message = `${self.nodeId} joins once every member runs release 0.4.0 or later`;
     return { type: 'refused', refusal: { code: 'CONFIG_INVALID', message } };
@@ -61,11 +61,11 @@ export function decideAdmission(
   if (members.length > 0) return { type: 'join', via: members.map(({ address }) => address) };
 
   const names = founders.map((founder) => founder.nodeId as string).sort();
-  const present = new Set<string>([self.nodeId, ...others.map(({ speaker }) => speaker.nodeId)]);
+  const present = new Set<string>([self.nodeId, ...others.map(({ nodeIdentity }) => nodeIdentity.nodeId)]);
   const missing = names.filter((name) => !present.has(name));
   const up = names.length - missing.length;
   const needed = majorityOf(names.length);
-  const place = names.indexOf(self.nodeId);
-  if (place < 0 || isAdditionalWorker(self.nodeId, self) || up < needed) return { type: 'wait', up, needed, missing };
-  return { type: 'found', raftId: (place + 1) as RaftId };
+  const index = names.indexOf(self.nodeId);
+  if (index < 0 || isAdditionalWorker(self.nodeId, self) || up < needed) return { type: 'wait', up, needed, missing };
+  return { type: 'found', raftId: (index + 1) as RaftId };
 }

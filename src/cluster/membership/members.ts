@@ -147,8 +147,8 @@ function without(names: readonly string[], gone: string): readonly string[] {
  * addresses of the others.
  */
 export function foundersAsMembers(founders: readonly Founder[], self: NodeIdentity): readonly Member[] {
-  return sortedFounders(founders).map(({ nodeId, controlAddress }, place): Member => ({
-    raftId: (place + 1) as RaftId,
+  return sortedFounders(founders).map(({ nodeId, controlAddress }, index): Member => ({
+    raftId: (index + 1) as RaftId,
     nodeId,
     controlAddress,
     clientAddress: nodeId === self.nodeId ? self.clientAddress : '',

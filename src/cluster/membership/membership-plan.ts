@@ -14,7 +14,7 @@ import type { Member, Members } from './members.js';
 export const MAX_VOTERS = 7;
 
 /** The minimum number of voters. Fewer could not tolerate a failure. */
-const LEAST_VOTERS = 3;
+const MIN_VOTERS = 3;
 
 export interface PeerProgress {
   readonly raftId: number;
@@ -54,7 +54,7 @@ export function planPromotion(members: Members, observed: MembershipObservation)
   for (const learner of candidates(members, observed, observed.voters)) {
     const replaced = idsOf(members, learner.nodeId).filter((id) => id !== learner.raftId);
     const votersAfter = observed.voters.filter((id) => !replaced.includes(id)).length + 1;
-    if (votersAfter > mostVoters(members, observed)) continue;
+    if (votersAfter > maxVoters(members, observed)) continue;
     return {
       changes: [{ type: 'add-voter', id: learner.raftId }, ...replaced.map((id) => ({ type: 'remove', id }) as const)],
       added: [],
@@ -81,8 +81,8 @@ export function planDemotion(
   );
   const staying = observed.voters.filter((id) => !silent.some(({ raftId }) => raftId === id));
   const successors = candidates(members, observed, staying).slice(0, silent.length);
-  const mayGo = Math.max(0, observed.voters.length + successors.length - LEAST_VOTERS);
-  const demoted = silent.slice(0, mayGo);
+  const removable = Math.max(0, observed.voters.length + successors.length - MIN_VOTERS);
+  const demoted = silent.slice(0, removable);
   if (demoted.length === 0) return undefined;
   return {
     changes: [
@@ -141,7 +141,7 @@ function zoneOf({ locationOf }: MembershipObservation, raftId: number): string {
  * Returns the maximum number of voters. All founders vote, however many there are, and replacing a voter does not
  * increase the count.
  */
-function mostVoters({ founders }: Members, { voters }: MembershipObservation): number {
+function maxVoters({ founders }: Members, { voters }: MembershipObservation): number {
   return Math.max(MAX_VOTERS, founders.length, voters.length);
 }
 

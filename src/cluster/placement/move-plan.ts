@@ -6,7 +6,7 @@
  * The cost of a layout is lowest when the holders of each group are spread evenly over machines, then over zones and,
  * with strictly lower priority, when data positions, parity positions and their sum are spread evenly over nodes.
  * Each position counts with its weight, and the cost is the sum of the squares of the nodes' loads. A move is planned
- * only if it lowers the cost by at least {@link LEAST_GAIN}. The cost cannot fall forever, so the planner converges
+ * only if it lowers the cost by at least {@link MIN_GAIN}. The cost cannot fall forever, so the planner converges
  * (I19) as long as the weights are stable.
  */
 import type { NodeId } from '../../base/ids.js';
@@ -29,16 +29,16 @@ const EMPTIED_GAIN = 1e14;
  * The minimum gain of a move per unit of weight. It corresponds to a difference of one position when all weigh the
  * same.
  */
-const LEAST_GAIN = 2;
+const MIN_GAIN = 2;
 
 /** The load of a node. */
-interface Burden {
-  readonly places: number;
+interface PositionLoad {
+  readonly positions: number;
   /** The total weights of the node's data positions and of its parity positions. */
   readonly data: number;
   readonly parity: number;
 }
-const NO_BURDEN: Burden = { places: 0, data: 0, parity: 0 };
+const NO_LOAD: PositionLoad = { positions: 0, data: 0, parity: 0 };
 
 const SORTS = ['data', 'parity'] as const;
 type Sort = (typeof SORTS)[number];
@@ -63,12 +63,12 @@ type Takers = Readonly<Record<Sort, readonly ZoneTakers[]>>;
 /**
  * A node that holds shard positions: its zone, its slopes, and the gain of its giving up one position of any weight.
  */
-interface Giver extends Record<Sort, number> {
+interface Donor extends Record<Sort, number> {
   readonly zone: number;
   readonly machine: string;
   readonly emptied: number;
 }
-const NOBODY: Giver = { zone: -1, machine: '', data: 0, parity: 0, emptied: 0 };
+const NO_DONOR: Donor = { zone: -1, machine: '', data: 0, parity: 0, emptied: 0 };
 
 /** The part of a group that this module reads. */
 type Placed = Pick<Group, 'id' | 'holders' | 'joining'>;
@@ -89,7 +89,7 @@ export function planMove(map: ClusterMap, observed: Observations): MapCommand | 
   const busy = busyNodes(map);
   const best = bestMove(map, observed, {
     mayLose: (nodeId) => isAlive(observed, nodeId) && !busy.has(nodeId),
-    mayGet: (nodeId, places) => !busy.has(nodeId) && mayTake(observed, nodeId, places),
+    mayGet: (nodeId, positions) => !busy.has(nodeId) && mayTake(observed, nodeId, positions),
     weightOf: positionWeights(map, observed),
   });
   if (best === undefined) return undefined;
@@ -118,9 +118,9 @@ export function moveReason(
   const [here, there] = [countInZone(holders, zone, zoneOf), countInZone(holders, other, zoneOf)];
   if (zone !== other && here > there + 1)
     return `${here} holders of the group are in zone ${zone}, ${there} in ${other}`;
-  const burdens = burdensOf(map.groups, map.k, positionWeights(map, observed));
+  const positionLoads = burdensOf(map.groups, map.k, positionWeights(map, observed));
   const [more, less] = [from, to]
-    .map((nodeId) => burdens.get(nodeId) ?? NO_BURDEN)
+    .map((nodeId) => positionLoads.get(nodeId) ?? NO_LOAD)
     .map(({ data, parity }) => data + parity);
   return `${from} carries the load of ${more} average shard positions, ${to} ${less}`;
 }
@@ -135,7 +135,7 @@ export function withMovesMade(
   let placed: readonly Placed[] = groups.map((holders, id) => ({ id, holders, joining: [] }));
   const who: Movers = {
     mayLose: () => true,
-    mayGet: (nodeId, places) => hasSpace(observed, nodeId, places) && mayTakeShards(observed, nodeId),
+    mayGet: (nodeId, positions) => hasSpace(observed, nodeId, positions) && mayTakeShards(observed, nodeId),
     weightOf: ALL_ALIKE,
   };
   // One move per position is more than enough, and any others follow in a later plan.
@@ -150,8 +150,8 @@ export function withMovesMade(
 
 interface Movers {
   readonly mayLose: (nodeId: NodeId) => boolean;
-  /** @param places The number of shard positions that the node already holds. */
-  readonly mayGet: (nodeId: NodeId, places: number) => boolean;
+  /** @param positions The number of shard positions that the node already holds. */
+  readonly mayGet: (nodeId: NodeId, positions: number) => boolean;
   readonly weightOf: WeightOf;
 }
 
@@ -160,14 +160,16 @@ function bestMove<G extends Placed>(
   observed: Observations,
   { mayLose, mayGet, weightOf }: Movers,
 ): Move<G> | undefined {
-  const burdens = burdensOf(groups, k, weightOf);
+  const positionLoads = burdensOf(groups, k, weightOf);
   const zoneOfNode = zoneNumbers(observed);
-  const ready = sortedNodeIds(observed.members).filter((nodeId) => mayGet(nodeId, burdens.get(nodeId)?.places ?? 0));
-  const takers = takersOf(observed, ready, burdens, zoneOfNode);
-  const givers = giversOf(observed, burdens, zoneOfNode);
+  const ready = sortedNodeIds(observed.members).filter((nodeId) =>
+    mayGet(nodeId, positionLoads.get(nodeId)?.positions ?? 0),
+  );
+  const takers = takersOf(observed, ready, positionLoads, zoneOfNode);
+  const donors = donorsOf(observed, positionLoads, zoneOfNode);
   let best: Move<G> | undefined;
   for (const group of groups) {
-    const move = bestOf(group, k, { takers, givers, weightOf });
+    const move = bestOf(group, k, { takers, donors, weightOf });
     if (move === undefined || (best !== undefined && move.gain <= best.gain)) continue;
     if (group.holders.every(mayLose)) best = move;
   }
@@ -177,9 +179,9 @@ function bestMove<G extends Placed>(
 /** The requirements for draining a node. */
 export interface Emptying {
   /** The number of shard positions that the node holds. */
-  readonly places: number;
+  readonly positions: number;
   /** The number of further positions that the other nodes have capacity for. */
-  readonly room: number;
+  readonly capacity: number;
 }
 
 /**
@@ -195,7 +197,7 @@ export function planEmptying(map: ClusterMap, observed: Observations, nodeId: No
   if (!mayMove) return undefined;
   const held = shardPositionsHeld(map.groups);
   const free = others.map((other) => Math.max(0, shardCapacity(observed, other) - (held.get(other) ?? 0)));
-  return { places: groups.length, room: free.reduce((sum, count) => sum + count, 0) };
+  return { positions: groups.length, capacity: free.reduce((sum, count) => sum + count, 0) };
 }
 
 function bestOf<G extends Placed>(
@@ -203,11 +205,11 @@ function bestOf<G extends Placed>(
   k: number,
   {
     takers,
-    givers,
+    donors,
     weightOf,
-  }: { readonly takers: Takers; readonly givers: ReadonlyMap<NodeId, Giver>; readonly weightOf: WeightOf },
+  }: { readonly takers: Takers; readonly donors: ReadonlyMap<NodeId, Donor>; readonly weightOf: WeightOf },
 ): Move<G> | undefined {
-  const from = group.holders.map((nodeId) => givers.get(nodeId) ?? NOBODY);
+  const from = group.holders.map((nodeId) => donors.get(nodeId) ?? NO_DONOR);
   const others = from.map(({ zone }) => countIn(from, zone) - 1);
   const siblings = from.map(({ machine }) => countOn(from, machine) - 1);
   let best: Move<G> | undefined;
@@ -218,14 +220,14 @@ function bestOf<G extends Placed>(
       const holders = countIn(from, zone);
       const taker = holders === 0 ? ofZone[0] : ofZone.find(({ nodeId }) => shardPositionOf(group, nodeId) < 0);
       for (let position = first; position < end && taker !== undefined; position++) {
-        const giver = from[position] ?? NOBODY;
+        const donor = from[position] ?? NO_DONOR;
         // This is half the decrease in the sum of the squared numbers of holders per zone.
-        const evener = zone === giver.zone ? 0 : (others[position] ?? 0) - holders;
-        const apart = machine === giver.machine ? 0 : (siblings[position] ?? 0) - onMachine;
+        const evener = zone === donor.zone ? 0 : (others[position] ?? 0) - holders;
+        const apart = machine === donor.machine ? 0 : (siblings[position] ?? 0) - onMachine;
         const weight = weightOf(group.id, position);
-        const ofNodes = weight * (giver[sort] - taker.slope - 4 * weight);
-        const gain = apart * MACHINE_GAIN + evener * ZONE_GAIN + giver.emptied + ofNodes;
-        if (gain < LEAST_GAIN * weight || gain <= (best?.gain ?? 0)) continue;
+        const ofNodes = weight * (donor[sort] - taker.slope - 4 * weight);
+        const gain = apart * MACHINE_GAIN + evener * ZONE_GAIN + donor.emptied + ofNodes;
+        if (gain < MIN_GAIN * weight || gain <= (best?.gain ?? 0)) continue;
         best = { group, position, to: taker.nodeId, gain };
       }
       // The zones that follow are no better.
@@ -235,15 +237,15 @@ function bestOf<G extends Placed>(
   return best;
 }
 
-function countIn(givers: readonly Giver[], zone: number): number {
+function countIn(donors: readonly Donor[], zone: number): number {
   let count = 0;
-  for (const giver of givers) if (giver.zone === zone) count++;
+  for (const donor of donors) if (donor.zone === zone) count++;
   return count;
 }
 
-function countOn(givers: readonly Giver[], machine: string | undefined): number {
+function countOn(donors: readonly Donor[], machine: string | undefined): number {
   let count = 0;
-  for (const giver of givers) if (giver.machine === machine) count++;
+  for (const donor of donors) if (donor.machine === machine) count++;
   return count;
 }
 
@@ -257,38 +259,38 @@ function busyNodes({ groups }: ClusterMap): ReadonlySet<NodeId> {
 }
 
 /** Returns whether a shard position may move to the node now. */
-function mayTake(observed: Observations, nodeId: NodeId, places: number): boolean {
+function mayTake(observed: Observations, nodeId: NodeId, positions: number): boolean {
   const hasApplied = (observed.nodes.get(nodeId)?.heartbeat.mapIndex ?? 0) >= observed.mapIndex;
   const isBarred = (observed.movesBarredUntilMs.get(nodeId) ?? 0) > observed.nowMs;
-  return hasApplied && !isBarred && hasSpace(observed, nodeId, places) && mayTakeShards(observed, nodeId);
+  return hasApplied && !isBarred && hasSpace(observed, nodeId, positions) && mayTakeShards(observed, nodeId);
 }
 
-function hasSpace(observed: Observations, nodeId: NodeId, places: number): boolean {
-  return shardCapacity(observed, nodeId) > places;
+function hasSpace(observed: Observations, nodeId: NodeId, positions: number): boolean {
+  return shardCapacity(observed, nodeId) > positions;
 }
 
-function burdensOf(groups: readonly Placed[], k: number, weightOf: WeightOf): ReadonlyMap<NodeId, Burden> {
-  const burdens = new Map<NodeId, { places: number; data: number; parity: number }>();
+function burdensOf(groups: readonly Placed[], k: number, weightOf: WeightOf): ReadonlyMap<NodeId, PositionLoad> {
+  const positionLoads = new Map<NodeId, { positions: number; data: number; parity: number }>();
   for (const { id, holders } of groups) {
     for (const [position, nodeId] of holders.entries()) {
-      let burden = burdens.get(nodeId);
-      if (burden === undefined) burdens.set(nodeId, (burden = { ...NO_BURDEN }));
-      burden.places++;
-      burden[position < k ? 'data' : 'parity'] += weightOf(id, position);
+      let positionLoad = positionLoads.get(nodeId);
+      if (positionLoad === undefined) positionLoads.set(nodeId, (positionLoad = { ...NO_LOAD }));
+      positionLoad.positions++;
+      positionLoad[position < k ? 'data' : 'parity'] += weightOf(id, position);
     }
   }
-  return burdens;
+  return positionLoads;
 }
 
 function takersOf(
   { workers }: Observations,
   nodeIds: readonly NodeId[],
-  burdens: ReadonlyMap<NodeId, Burden>,
+  positionLoads: ReadonlyMap<NodeId, PositionLoad>,
   zoneOfNode: (nodeId: NodeId) => number,
 ): Takers {
   const bySlope = (sort: Sort): readonly ZoneTakers[] => {
     const zones = new Map<number | string, [Taker, ...Taker[]]>();
-    const takers = nodeIds.map((nodeId) => ({ nodeId, slope: slopeOf(burdens.get(nodeId) ?? NO_BURDEN, sort) }));
+    const takers = nodeIds.map((nodeId) => ({ nodeId, slope: slopeOf(positionLoads.get(nodeId) ?? NO_LOAD, sort) }));
     for (const taker of takers.sort((a, b) => a.slope - b.slope)) {
       const domain = workers?.get(taker.nodeId)?.machine ?? zoneOfNode(taker.nodeId);
       const known = zones.get(domain);
@@ -303,19 +305,19 @@ function takersOf(
   return { data: bySlope('data'), parity: bySlope('parity') };
 }
 
-function giversOf(
+function donorsOf(
   { emptying, workers }: Observations,
-  burdens: ReadonlyMap<NodeId, Burden>,
+  positionLoads: ReadonlyMap<NodeId, PositionLoad>,
   zoneOfNode: (nodeId: NodeId) => number,
-): ReadonlyMap<NodeId, Giver> {
+): ReadonlyMap<NodeId, Donor> {
   const machineOf = machinesOf(workers);
-  const givers = new Map<NodeId, Giver>();
-  for (const [nodeId, burden] of burdens) {
+  const donors = new Map<NodeId, Donor>();
+  for (const [nodeId, positionLoad] of positionLoads) {
     const emptied = emptying.has(nodeId) ? EMPTIED_GAIN : 0;
-    const [data, parity] = [slopeOf(burden, 'data'), slopeOf(burden, 'parity')];
-    givers.set(nodeId, { zone: zoneOfNode(nodeId), machine: machineOf(nodeId), data, parity, emptied });
+    const [data, parity] = [slopeOf(positionLoad, 'data'), slopeOf(positionLoad, 'parity')];
+    donors.set(nodeId, { zone: zoneOfNode(nodeId), machine: machineOf(nodeId), data, parity, emptied });
   }
-  return givers;
+  return donors;
 }
 
 /**
@@ -323,8 +325,8 @@ function giversOf(
  * load. A position of weight w therefore adds w × slope + 2 w² to the cost of the receiver, and subtracts w × slope - 2
  * w² from that of the giver.
  */
-function slopeOf(burden: Burden, sort: Sort): number {
-  return 2 * (burden[sort] + burden.data + burden.parity);
+function slopeOf(positionLoad: PositionLoad, sort: Sort): number {
+  return 2 * (positionLoad[sort] + positionLoad.data + positionLoad.parity);
 }
 
 /** Returns the weight of a shard position, by group and position. */
@@ -333,14 +335,14 @@ type WeightOf = (group: number, position: number) => number;
 const ALL_ALIKE: WeightOf = () => 1;
 
 /** The average memory per shard position from which differences in memory matter. */
-const LEAST_PLACE_BYTES = 1024 * 1024;
+const MIN_POSITION_BYTES = 1024 * 1024;
 /** The average CPU time per node, in millionths of a core, from which CPU time may be the cluster's bottleneck. */
-const LEAST_NODE_PROCESSOR = 200_000;
+const MIN_NODE_CPU = 200_000;
 /**
  * The maximum weight due to CPU time. The primary of a busy partition has CPU time for few others, but as much memory
  * as any node.
  */
-const MOST_FOR_PROCESSOR = 4;
+const MAX_CPU_FACTOR = 4;
 
 const LIGHT = 0.5;
 const HEAVY = 1.5;
@@ -356,18 +358,18 @@ export function positionWeights(
   { k, groups }: { readonly k: number; readonly groups: readonly Pick<Group, 'id' | 'holders'>[] },
   { nodes }: Pick<Observations, 'nodes'>,
 ): WeightOf {
-  let [bytes, processor, places] = [0, 0, 0];
+  let [bytes, processor, positions] = [0, 0, 0];
   for (const { heartbeat } of nodes.values()) {
     for (const load of heartbeat.loads) {
       bytes += load.bytes;
       processor += load.processor;
-      places++;
+      positions++;
     }
   }
-  const usualBytes = bytes / places;
-  const usualProcessor = processor / (groups.length * k);
-  const isLarge = usualBytes >= LEAST_PLACE_BYTES;
-  const isBusy = processor / nodes.size >= LEAST_NODE_PROCESSOR;
+  const usualBytes = bytes / positions;
+  const usualCpu = processor / (groups.length * k);
+  const isLarge = usualBytes >= MIN_POSITION_BYTES;
+  const isBusy = processor / nodes.size >= MIN_NODE_CPU;
   if (!isLarge && !isBusy) return ALL_ALIKE;
   const weights = groups.map(({ holders }) => holders.map(() => 1));
   for (const [nodeId, { heartbeat }] of nodes) {
@@ -376,8 +378,8 @@ export function positionWeights(
       const ofGroup = weights[load.group];
       if (position < 0 || ofGroup === undefined) continue;
       const byMemory = isLarge ? load.bytes / usualBytes : 1;
-      const byProcessor = isBusy ? Math.min(load.processor / usualProcessor, MOST_FOR_PROCESSOR) : 0;
-      ofGroup[position] = rounded(Math.max(byMemory, byProcessor));
+      const byCpu = isBusy ? Math.min(load.processor / usualCpu, MAX_CPU_FACTOR) : 0;
+      ofGroup[position] = rounded(Math.max(byMemory, byCpu));
     }
   }
   return (group, position) => weights[group]?.[position] ?? 1;

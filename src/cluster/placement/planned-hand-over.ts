@@ -31,7 +31,7 @@ import {
   isQuiet,
   isSilent,
   isSucceededBy,
-  lives,
+  incarnations,
   type Observations,
   primaryRoles,
   remains,
@@ -80,15 +80,15 @@ export function planHandOver(
  * The delay between a configuration change and the next non-urgent one. It is several times the pause that a change
  * causes.
  */
-export const CALM_MS = 200;
+export const STABLE_MS = 200;
 
 /**
  * Returns whether no configuration has changed for a moment. Each change pauses its group, and concurrent changes
  * prolong each other's pauses, especially because a newly started node is slow at everything that it does for the first
  * time.
  */
-export function isCalm({ nowMs, epochsSinceMs }: Observations): boolean {
-  return epochsSinceMs.every((sinceMs) => nowMs - sinceMs >= CALM_MS);
+export function isQuiescent({ nowMs, epochsSinceMs }: Observations): boolean {
+  return epochsSinceMs.every((sinceMs) => nowMs - sinceMs >= STABLE_MS);
 }
 
 /** Returns how many groups may undergo non-urgent changes at the same time. That many groups hold 1/n of all keys. */
@@ -98,11 +98,11 @@ export function maxConcurrentGroups({ groups, k, m }: ClusterMap): number {
 
 /**
  * Returns the groups that primaries have just been asked to hand over. Until they have done so, or have not complied
- * within {@link CALM_MS}, no learner is promoted elsewhere and no other primary is asked to hand over to a returning
+ * within {@link STABLE_MS}, no learner is promoted elsewhere and no other primary is asked to hand over to a returning
  * holder.
  */
 export function groupsToBeLetGo(map: ClusterMap, observed: Observations): readonly Group[] {
-  return askedWithin(CALM_MS, map, observed);
+  return askedWithin(STABLE_MS, map, observed);
 }
 
 /**
@@ -114,7 +114,7 @@ export function rememberRequest(
   observed: Observations,
   groups: readonly GroupEpoch[],
 ): HandOverRequest | undefined {
-  const stands = askedWithin(2 * CALM_MS, map, observed).length > 0;
+  const stands = askedWithin(2 * STABLE_MS, map, observed).length > 0;
   return stands ? observed.asked : { groups, sinceMs: observed.nowMs };
 }
 
@@ -138,7 +138,7 @@ export interface NextReturn {
 export function nextReturns(map: ClusterMap, observed: Observations): readonly NextReturn[] {
   const { k } = map;
   const begun = groupsToBeLetGo(map, observed);
-  if (begun.length === 0 && !isCalm(observed)) return [];
+  if (begun.length === 0 && !isQuiescent(observed)) return [];
   const returns: NextReturn[] = [];
   for (const group of begun.length === 0 ? map.groups : begun) {
     if (returns.length === maxConcurrentGroups(map)) break;
@@ -157,8 +157,8 @@ function nextToLeave(map: ClusterMap, observed: Observations, member: GroupMembe
     leavingMembers(map, group, observed).some((other) => sameMember(other, member)),
   );
   // The node first leaves the groups in which it is a replica, so that clients do not wait for that too.
-  const isStillBackup = left.some((group) => primaryRoles(group, map.k, member) === 0);
-  return isStillBackup ? [] : left.slice(0, maxConcurrentGroups(map));
+  const isStillReplica = left.some((group) => primaryRoles(group, map.k, member) === 0);
+  return isStillReplica ? [] : left.slice(0, maxConcurrentGroups(map));
 }
 
 /**
@@ -169,7 +169,7 @@ export function isLeaveRefused(map: ClusterMap, observed: Observations, member: 
   if (!isLeaving(observed, member)) return false;
   return map.groups.some((group) => {
     const isIn = group.inSync.some((other) => sameMember(other, member));
-    const coming = group.joining.filter((learner) => lives(observed, learner) && !isLeaving(observed, learner));
+    const coming = group.joining.filter((learner) => incarnations(observed, learner) && !isLeaving(observed, learner));
     const returning = group.holders.filter((nodeId) => isReturning(group, observed, nodeId));
     return isIn && staying(group, observed).length + coming.length + returning.length < map.k;
   });
@@ -193,8 +193,8 @@ export function isStoppedWithOthers(map: ClusterMap, observed: Observations, mem
 function isReturning(group: Group, observed: Observations, nodeId: Group['holders'][number]): boolean {
   const node = observed.nodes.get(nodeId);
   if (node === undefined) return false;
-  const life = { nodeId, incarnation: node.incarnation };
-  if (isLeaving(observed, life) || !lives(observed, life)) return false;
+  const member = { nodeId, incarnation: node.incarnation };
+  if (isLeaving(observed, member) || !incarnations(observed, member)) return false;
   const known = inSyncMember(group, nodeId) ?? group.joining.find((learner) => learner.nodeId === nodeId);
   return known === undefined || isSucceededBy(observed, known);
 }
@@ -231,8 +231,8 @@ function restingIncarnations(observed: Observations): ReadonlyMap<NodeId, Incarn
   if (acceptedLosses.length > 0) return resting;
   const known = new Set(members);
   for (const [nodeId, { incarnation, heartbeat }] of nodes) {
-    const isToGo = removing.has(nodeId) || (known.size > 0 && !known.has(nodeId));
-    if (!isToGo && !isSilent(observed, nodeId) && asksForNothing(heartbeat)) resting.set(nodeId, incarnation);
+    const isBeingRemoved = removing.has(nodeId) || (known.size > 0 && !known.has(nodeId));
+    if (!isBeingRemoved && !isSilent(observed, nodeId) && asksForNothing(heartbeat)) resting.set(nodeId, incarnation);
   }
   for (const { member } of overdue) resting.delete(member.nodeId);
   for (const [nodeId, { heartbeat, disconnections = [] }] of nodes) {

@@ -44,15 +44,15 @@ export function assignPositions<Id extends string, Group extends GroupPositions<
     if (holder === undefined) continue;
     const staying = group.holders.filter((nodeId) => !isFree(group, nodeId));
     let by: Id | undefined;
-    let least = { onMachine: Infinity, inZone: Infinity, holds: Infinity };
+    let min = { onMachine: Infinity, inZone: Infinity, holds: Infinity };
     for (const nodeId of nodeIds) {
       const holds = held.get(nodeId) ?? 0;
       if (group.holders.includes(nodeId) || holds >= (takers.get(nodeId) ?? 0)) continue;
       const inZone = countInZone(staying, zoneOf(nodeId), zoneOf);
       const onMachine = countInZone(staying, machineOf(nodeId), machineOf);
-      if ((onMachine - least.onMachine || inZone - least.inZone || holds - least.holds) >= 0) continue;
+      if ((onMachine - min.onMachine || inZone - min.inZone || holds - min.holds) >= 0) continue;
       by = nodeId;
-      least = { onMachine, inZone, holds };
+      min = { onMachine, inZone, holds };
     }
     if (by !== undefined) held.set(by, (held.get(by) ?? 0) + 1);
     allotted.push({ group: group.id, holder, by });

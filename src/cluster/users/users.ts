@@ -166,8 +166,8 @@ function checkSize({ name, prefixes, channels = [], passwords }: User): void {
   const all = [...prefixes, ...channels];
   const bytes = all.reduce((sum, prefix) => sum + prefix.length, 0);
   if (all.length > LIMITS.maxUserPrefixes || bytes > LIMITS.maxUserPrefixBytes) {
-    const most = `${LIMITS.maxUserPrefixes} prefixes and channel patterns, of ${LIMITS.maxUserPrefixBytes} bytes in total`;
-    throw invalid(`a user has at most ${most}`);
+    const max = `${LIMITS.maxUserPrefixes} prefixes and channel patterns, of ${LIMITS.maxUserPrefixBytes} bytes in total`;
+    throw invalid(`a user has at most ${max}`);
   }
   if (prefixes.some(({ length }) => length === 0))
     throw invalid('a prefix is empty; omit the prefixes to allow all keys');

@@ -125,12 +125,12 @@ class PageWalk {
     }
     const lower = page.readUInt16LE(PAGE_LOWER);
     const upper = page.readUInt16LE(PAGE_UPPER);
-    const room = this.pageBytes - PAGE_HEADER_BYTES;
-    if (lower > upper || upper > room || lower % 2 !== 0) fail(`has a page ${number} with wrong bounds`);
+    const usableBytes = this.pageBytes - PAGE_HEADER_BYTES;
+    if (lower > upper || upper > usableBytes || lower % 2 !== 0) fail(`has a page ${number} with wrong bounds`);
     if (!isLeaf && lower === 0) fail(`has a branch without leaves on page ${number}`);
     for (let pointer = 0; pointer < lower; pointer += 2) {
       const start = page.readUInt16LE(PAGE_HEADER_BYTES + pointer);
-      if (start < upper || start + NODE_HEADER_BYTES > room) fail(`has a node outside of page ${number}`);
+      if (start < upper || start + NODE_HEADER_BYTES > usableBytes) fail(`has a node outside of page ${number}`);
       const node = page.subarray(PAGE_HEADER_BYTES + start);
       if (isLeaf) this.checkLeafNode(number, node);
       else this.walk(this.childOf(number, node), depth - 1);

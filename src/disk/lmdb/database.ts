@@ -14,9 +14,9 @@ const LOCK_FILE_BYTES = 16_384;
  * Opens the database. Without `overlappingSync`, a synchronous transaction is durable when it returns, as in plain
  * lmdb.
  */
-export function openLmdb(place: string): LogDatabase {
+export function openLmdb(logPath: string): LogDatabase {
   return open<Buffer, Buffer>({
-    path: place,
+    path: logPath,
     noSubdir: false,
     encoding: 'binary',
     keyEncoding: 'binary',
@@ -30,8 +30,8 @@ export function openLmdb(place: string): LogDatabase {
  * Preallocates the lock file. lmdb writes to it through a memory mapping, which kills the process on a full disk unless
  * the file's blocks are allocated.
  */
-export function allocateLockFile(place: string): void {
-  const path = join(place, LOCK_FILE);
+export function allocateLockFile(logPath: string): void {
+  const path = join(logPath, LOCK_FILE);
   if (existsSync(path)) return;
   try {
     writeFileSync(path, new Uint8Array(LOCK_FILE_BYTES), { mode: 0o600 });

@@ -40,12 +40,12 @@ const PROBE_BYTES = 4_096;
  */
 const FAILED_CODES: ReadonlySet<unknown> = new Set(system('EIO'));
 
-const WAY_OUT =
+const REMEDY =
   'remove it so that this node rejoins and resyncs from its peers, or restore a backup if there are no peers';
 
 /** Returns the error for unusable data in `folder`. `what` is a sentence, to which the remedy is appended. */
-export function dataCorrupt(folder: string, what: string, cause?: unknown, wayOut = WAY_OUT): DcacheError {
-  return new DcacheError('DATA_CORRUPT', `data directory ${folder}: ${what}; ${wayOut}`, { cause });
+export function dataCorrupt(folder: string, what: string, cause?: unknown, remedy = REMEDY): DcacheError {
+  return new DcacheError('DATA_CORRUPT', `data directory ${folder}: ${what}; ${remedy}`, { cause });
 }
 
 /**
@@ -61,7 +61,7 @@ export function diskError(folder: string, doing: string, error: unknown): Dcache
     return new DcacheError('DISK_FULL', message, { cause: error });
   }
   if (FAILED_CODES.has(code)) {
-    const first = `restart the node first, since the disk error may be transient; if it recurs, check the disk, then ${WAY_OUT}`;
+    const first = `restart the node first, since the disk error may be transient; if it recurs, check the disk, then ${REMEDY}`;
     return dataCorrupt(folder, `the disk failed while ${doing} (${reason})`, error, first);
   }
   if (CORRUPT_CODES.has(code)) return dataCorrupt(folder, `the log failed while ${doing} (${reason})`, error);

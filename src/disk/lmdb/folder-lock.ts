@@ -43,7 +43,7 @@ const CLAIM_NAME = /^claim-(\d+)-(\d+)-(\w*)-([0-9a-f]+)$/;
 const HOLDS = 'holds';
 
 /** The polling interval for rival claims. Concurrent claimants withdraw within moments unless they are suspended. */
-const LOOK_AGAIN_MS = 5;
+const RECHECK_MS = 5;
 const MAX_WAIT_MS = 5_000;
 
 /** The claims of this thread that have not been released. */
@@ -101,7 +101,7 @@ async function rivalOf(own: Claim, folder: string): Promise<Claim | undefined> {
     const rival = others.find(holds) ?? others.find(({ nonce }) => nonce < own.nonce);
     if (rival !== undefined || others.length === 0) return rival;
     if (performance.now() >= endMs) return others[0];
-    await setTimeout(LOOK_AGAIN_MS);
+    await setTimeout(RECHECK_MS);
   }
 }
 

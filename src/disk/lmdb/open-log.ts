@@ -67,20 +67,20 @@ export async function openRaftLog(options: OpenLogOptions): Promise<OpenLog> {
 
 async function openClaimed(options: OpenLogOptions, release: () => void): Promise<OpenLog> {
   const { folder } = options;
-  const place = resolve(folder, LOG_FOLDER);
-  const path = join(place, DATABASE_FILE);
+  const logPath = resolve(folder, LOG_FOLDER);
+  const path = join(logPath, DATABASE_FILE);
   try {
     removeUnfinished(folder);
-    if (!existsSync(place)) await createLog(place, options.journalBytes);
+    if (!existsSync(logPath)) await createLog(logPath, options.journalBytes);
     checkDatabaseFile(path);
-    allocateLockFile(place);
+    allocateLockFile(logPath);
   } catch (error) {
     throw openError(folder, error);
   }
-  const database = openDatabase(folder, place);
+  const database = openDatabase(folder, logPath);
   let journal: Journal | undefined;
   try {
-    const opened = openJournal(folder, join(place, JOURNAL_FILE));
+    const opened = openJournal(folder, join(logPath, JOURNAL_FILE));
     journal = opened;
     const round = opened.nextRound();
     const found = database.transactionSync(() => takeUp(database, opened, options, round));
@@ -107,9 +107,9 @@ function takeUp(
   return readLog(database, folder, maxTailBytes);
 }
 
-function openDatabase(folder: string, place: string): LogDatabase {
+function openDatabase(folder: string, logPath: string): LogDatabase {
   try {
-    return openLmdb(place);
+    return openLmdb(logPath);
   } catch (error) {
     throw diskError(folder, 'opening', error);
   }
@@ -160,14 +160,14 @@ function openError(folder: string, error: unknown): Error {
 const UNFINISHED_PREFIX = 'log-unfinished-';
 
 /**
- * Creates an empty log at `place` with a journal of the given size. This process must have claimed the parent
+ * Creates an empty log at `logPath` with a journal of the given size. This process must have claimed the parent
  * directory.
  *
  * The log is built in a sibling directory and then renamed. A crash part-way therefore leaves nothing that looks like a
  * log, and a `log` directory without a complete database always indicates damage.
  */
-export async function createLog(place: string, journalBytes: number): Promise<void> {
-  const parent = dirname(place);
+export async function createLog(logPath: string, journalBytes: number): Promise<void> {
+  const parent = dirname(logPath);
   const unfinished = mkdtempSync(join(parent, UNFINISHED_PREFIX));
   allocateLockFile(unfinished);
   const round = createJournal(join(unfinished, JOURNAL_FILE), journalBytes);
@@ -185,7 +185,7 @@ export async function createLog(place: string, journalBytes: number): Promise<vo
     await database.close();
   }
   syncFolder(unfinished);
-  renameSync(unfinished, place);
+  renameSync(unfinished, logPath);
   syncFolder(parent);
 }
 

@@ -54,7 +54,7 @@ const REMOVED_PER_WRITE = 1_024;
 /** Entries that are written to the database directly, bypassing the journal. */
 interface StoredBatch {
   /** Whether the entries follow a snapshot and replace the entire log. */
-  readonly startsAnew: boolean;
+  readonly replacesAll: boolean;
   /** The index of the first entry. The batch replaces all entries from there on. */
   readonly first: number;
   readonly values: readonly Buffer[];
@@ -180,10 +180,10 @@ export class LmdbRaftLog implements RaftLog {
     const first = batch.entries[0]?.index ?? before.last.index + 1;
     const values = batch.entries.map((entry) => encodeEntry(entryKey(entry.index), entry));
     if (batch.snapshot !== undefined) {
-      this.store('appending', after, { startsAnew: true, first, values });
+      this.store('appending', after, { replacesAll: true, first, values });
       this.tail.clear();
     } else if (!this.appendToJournal(after, first, values)) {
-      this.store('appending', after, { startsAnew: false, first, values });
+      this.store('appending', after, { replacesAll: false, first, values });
     }
     for (const entry of batch.entries) this.tail.push(entry);
   }
@@ -265,7 +265,7 @@ export class LmdbRaftLog implements RaftLog {
     const round = this.journal.nextRound();
     const added = batch?.values.length ?? 0;
     const removable = Math.max(REMOVED_PER_WRITE, 2 * (this.journaled.count + added));
-    const firstStored = batch?.startsAnew === true ? after.base.index + 1 : this.firstStored;
+    const firstStored = batch?.replacesAll === true ? after.base.index + 1 : this.firstStored;
     const garbageEnd = Math.min(after.base.index + 1, firstStored + removable);
     this.onWriting?.(bytesOf(batch?.values ?? []));
     try {
@@ -297,12 +297,12 @@ export class LmdbRaftLog implements RaftLog {
    * within a transaction.
    */
   private putEntries(after: LogExtent, batch: StoredBatch | undefined): void {
-    const obsolete = batch?.startsAnew === true ? this.firstStored : after.last.index + 1;
+    const obsolete = batch?.replacesAll === true ? this.firstStored : after.last.index + 1;
     for (let index = obsolete; index <= this.lastStored; index++) {
       const isOverwritten = index > after.base.index && index <= after.last.index;
       if (!isOverwritten) this.database.removeSync(entryKey(index));
     }
-    if (batch?.startsAnew !== true) {
+    if (batch?.replacesAll !== true) {
       const end = batch === undefined || batch.values.length === 0 ? Infinity : batch.first;
       for (const { index, value } of this.journaled.between(after.base.index + 1, end))
         this.put(entryKey(index), value);

@@ -38,7 +38,7 @@ const RECEIVER_LIMITS: LinkLimits = {
   maxBacklogBytes: LIMITS.maxInflightAppendBytes + 3 * LIMITS.maxPeerMessageBytes,
 };
 const SENDER_LIMITS: LinkLimits = { ...RECEIVER_LIMITS, maxPayloadBytes: MAX_HANDSHAKE_BYTES };
-const MAX_SPEAKER_BYTES = 16 * 1024;
+const MAX_IDENTITY_BYTES = 16 * 1024;
 const WELCOME = emptyFrame('control');
 
 /** An ordered stream of messages to a peer. */
@@ -59,10 +59,10 @@ export class ControlSendQueue implements Lane, LinkProtocol {
   private readonly frames = new ControlFrames('messages');
   private onMade: () => void = () => undefined;
 
-  constructor(address: string, speaker: NodeIdentity, dialer: Dialer) {
+  constructor(address: string, nodeIdentity: NodeIdentity, dialer: Dialer) {
     this.made = new Promise((resolve) => (this.onMade = resolve));
     const greeting = new FrameCollector('control');
-    greeting.writer.lengthAndBytes(wire.Speaker.encode(speaker).finish());
+    greeting.writer.lengthAndBytes(wire.Speaker.encode(nodeIdentity).finish());
     const introduction: Introduction = { name: address, address, type: 'control', greeting: greeting.take() };
     this.link = Link.dial({ introduction, dialer, timings: TIMINGS, scheduler: eventLoopScheduler }, this);
   }
@@ -125,16 +125,16 @@ export function acceptControlLink(socket: Socket, deps: ControlReceiverDeps): Li
     link.close();
     deps.onRefused(error);
   };
-  const receive = (speaker: NodeIdentity, frames: readonly Frame[]): boolean => {
+  const receive = (nodeIdentity: NodeIdentity, frames: readonly Frame[]): boolean => {
     let isKept = false;
     try {
       for (const frame of frames) {
         const handler = deps.handler();
-        handler.admitPeer(speaker);
+        handler.admitPeer(nodeIdentity);
         const { messages, control } = controlFrameIn(payloadOf(frame, 'messages'));
         isKept ||= messages.some(hasViews);
         if (messages.length > 0) handler.onPeerMessages(messages);
-        for (const message of control) handler.onControl(senderOf(speaker), message);
+        for (const message of control) handler.onControl(senderOf(nodeIdentity), message);
       }
     } catch (error) {
       refuse(error);
@@ -143,14 +143,14 @@ export function acceptControlLink(socket: Socket, deps: ControlReceiverDeps): Li
   };
   const onHandshake = (frame: Frame): void => {
     try {
-      const speaker = readNodeIdentity(decoded(wire.Speaker, new ByteReader(payloadOf(frame, 'control'))));
-      deps.handler().admitPeer(speaker);
-      link.admit(WELCOME, { limits: RECEIVER_LIMITS, onFrames: (frames) => receive(speaker, frames), onClosed });
+      const nodeIdentity = readNodeIdentity(decoded(wire.Speaker, new ByteReader(payloadOf(frame, 'control'))));
+      deps.handler().admitPeer(nodeIdentity);
+      link.admit(WELCOME, { limits: RECEIVER_LIMITS, onFrames: (frames) => receive(nodeIdentity, frames), onClosed });
     } catch (error) {
       refuse(error);
     }
   };
-  const options = { timings: TIMINGS, scheduler: eventLoopScheduler, maxHandshakeBytes: MAX_SPEAKER_BYTES };
+  const options = { timings: TIMINGS, scheduler: eventLoopScheduler, maxHandshakeBytes: MAX_IDENTITY_BYTES };
   const link = Link.accept({ ...options, socket, onHandshake, onClosed });
   return link;
 }

@@ -100,7 +100,7 @@ function writeHeartbeat(heartbeat: Heartbeat): wire.Heartbeat {
     lastIndexes: [...heartbeat.lastIndexes],
     damaged: [...heartbeat.damaged],
     loads: [...heartbeat.loads],
-    resumes: heartbeat.resumes.map((life) => ({ ...life, logs: [...life.logs] })),
+    resumes: heartbeat.resumes.map((source) => ({ ...source, logs: [...source.logs] })),
     commitsWaiting: [...heartbeat.commitsWaiting],
     adopting: [...heartbeat.adopting],
     retained: heartbeat.retained.map((copy) => ({ ...copy, partitions: [...copy.partitions] })),

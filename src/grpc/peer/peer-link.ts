@@ -48,7 +48,7 @@ const BROKEN_CODES: ReadonlySet<ErrorCode> = new Set([
 export const PEER_PAUSES: BackoffRange = { firstPauseMs: 50, longestPauseMs: 1_000 };
 
 export interface PeerLinkListener {
-  speaker(): NodeIdentity;
+  nodeIdentity(): NodeIdentity;
   onConnected(peer: PeerAddress): void;
   /** Called when the connection breaks or cannot be established. */
   onBroken(peer: PeerAddress): void;
@@ -115,7 +115,7 @@ export class PeerLink {
     const client = openChannel(this.peer.controlAddress, LIMITS.maxPeerMessageBytes, this.dialer);
     this.client = client;
     try {
-      const other = await greetPeer(client, this.peer.controlAddress, this.listener.speaker(), HELLO_TIMEOUT_MS);
+      const other = await greetPeer(client, this.peer.controlAddress, this.listener.nodeIdentity(), HELLO_TIMEOUT_MS);
       this.checkIdentity(other);
       const knowsLinks = featuresOf(other.newestVersion).controlLinks;
       const links = knowsLinks && this.client === client ? await this.openLinks(client) : undefined;
@@ -145,7 +145,8 @@ export class PeerLink {
   private async openLinks(client: Client): Promise<Lanes | undefined> {
     const { controlAddress } = this.peer;
     if (parseAddress(controlAddress) === undefined) return undefined;
-    const open = (): ControlSendQueue => new ControlSendQueue(controlAddress, this.listener.speaker(), this.dialer);
+    const open = (): ControlSendQueue =>
+      new ControlSendQueue(controlAddress, this.listener.nodeIdentity(), this.dialer);
     const lanes = { urgent: open(), bulk: open() };
     const links = Object.values(lanes);
     this.opened = links;
@@ -162,8 +163,8 @@ export class PeerLink {
   }
 
   private openStreams(client: Client): Lanes {
-    const speaker = (): NodeIdentity => this.listener.speaker();
-    const open = (): Lane => new StreamLane(client, speaker, (error) => this.onBroken(client, error));
+    const nodeIdentity = (): NodeIdentity => this.listener.nodeIdentity();
+    const open = (): Lane => new StreamLane(client, nodeIdentity, (error) => this.onBroken(client, error));
     const lanes = { urgent: open(), bulk: open() };
     this.opened = Object.values(lanes);
     return lanes;
@@ -207,18 +208,18 @@ export class PeerLink {
 class StreamLane implements Lane {
   unsentBytes = 0;
   private readonly stream: ClientWritableStream<RaftMessages>;
-  private readonly speaker: () => NodeIdentity;
+  private readonly nodeIdentity: () => NodeIdentity;
   private readonly messages: Uint8Array[] = [];
   private readonly control: ControlMessage[] = [];
   private readonly flushLater = deferredFlush(queueMicrotask, () => this.flush());
 
-  constructor(client: Client, speaker: () => NodeIdentity, onBroken: (error: Error) => void) {
-    this.speaker = speaker;
+  constructor(client: Client, nodeIdentity: () => NodeIdentity, onBroken: (error: Error) => void) {
+    this.nodeIdentity = nodeIdentity;
     this.stream = openMessageStream(client, (error: Error | null) => {
       onBroken(error ?? new DcacheError('UNREACHABLE', 'the peer closed the stream'));
     });
     this.stream.on('error', () => undefined); // The callback above gets the error too.
-    this.stream.write({ ...EMPTY_BATCH, speaker: speaker() });
+    this.stream.write({ ...EMPTY_BATCH, speaker: nodeIdentity() });
   }
 
   send(message: PeerMessage): void {
@@ -247,7 +248,7 @@ class StreamLane implements Lane {
 
   /** Encodes the messages in a format that all nodes of the cluster can read. */
   private inForm(control: readonly ControlMessage[]): Pick<RaftMessages, 'control' | 'controlMessages'> {
-    return featuresOf(this.speaker().clusterVersion).protobufHeartbeats
+    return featuresOf(this.nodeIdentity().clusterVersion).protobufHeartbeats
       ? { control: [], controlMessages: control.map(writeControlMessage) }
       : { control: control.filter(isHeartbeatMessage).map(encodeControlMessage), controlMessages: [] };
   }

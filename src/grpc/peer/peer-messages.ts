@@ -6,12 +6,12 @@ import { isIncarnation, isMode, isNodeId, isRaftId } from '../../base/ids.js';
 import { FIRST_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
 import type { NodeIdentity } from '../../cluster/membership/node-identity.js';
 import type { ControlSender, JoinAnswer } from '../../actors/control/ports.js';
-import type { JoinResponse, Speaker as WireSpeaker } from '../generated/dcache/v1/raft.js';
+import type { JoinResponse, Speaker as WireIdentity } from '../generated/dcache/v1/raft.js';
 
 const MAX_TEXT = 512;
 
 /** Converts a node identity. Throws INVALID_ARGUMENT if it is missing or malformed. */
-export function readNodeIdentity(wire: WireSpeaker | undefined): NodeIdentity {
+export function readNodeIdentity(wire: WireIdentity | undefined): NodeIdentity {
   if (wire === undefined) throw malformed('the first message of a stream must identify its sender');
   const { nodeId, mode, raftId } = wire;
   if (!isNodeId(nodeId)) throw malformed('malformed node id');

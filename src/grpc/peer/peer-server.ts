@@ -40,7 +40,7 @@ export class PeerServer {
   private readonly logger: Logger;
   private readonly guard: PortGuard;
   /** Called when an admitted peer has sent its handshake. */
-  private readonly onGreeted: (speaker: NodeIdentity) => void;
+  private readonly onGreeted: (nodeIdentity: NodeIdentity) => void;
   private handler: PeerHandler | undefined;
   /** One function per open message stream, which closes that stream. */
   private readonly streams = new Set<(error: DcacheError) => void>();
@@ -48,7 +48,7 @@ export class PeerServer {
 
   constructor(
     logger: Logger,
-    onGreeted: (speaker: NodeIdentity) => void = () => undefined,
+    onGreeted: (nodeIdentity: NodeIdentity) => void = () => undefined,
     guard: PortGuard = OPEN_PORT,
   ) {
     this.guard = guard;
@@ -117,10 +117,10 @@ export class PeerServer {
 
   private greet(request: HelloRequest): HelloResponse['speaker'] {
     const handler = this.ready();
-    const speaker = readNodeIdentity(request.speaker);
-    handler.admitPeer(speaker);
-    this.onGreeted(speaker);
-    return handler.speaker();
+    const nodeIdentity = readNodeIdentity(request.speaker);
+    handler.admitPeer(nodeIdentity);
+    this.onGreeted(nodeIdentity);
+    return handler.nodeIdentity();
   }
 
   /** Logs an internal error here. The peer is told only that this node's log has the details. */
@@ -148,7 +148,7 @@ export class PeerServer {
     call: ServerReadableStream<RaftMessages, MessagesReply>,
     answer: sendUnaryData<MessagesReply>,
   ): void {
-    let speaker: NodeIdentity | undefined;
+    let nodeIdentity: NodeIdentity | undefined;
     const end = (error?: unknown): void => {
       if (!this.streams.delete(end)) return;
       if (error === undefined) answer(null, {});
@@ -158,11 +158,11 @@ export class PeerServer {
     call.on('data', (batch: RaftMessages) => {
       if (!this.streams.has(end)) return;
       try {
-        speaker ??= readNodeIdentity(batch.speaker);
-        this.ready().admitPeer(speaker);
+        nodeIdentity ??= readNodeIdentity(batch.speaker);
+        this.ready().admitPeer(nodeIdentity);
         if (batch.messages.length > 0) this.ready().onPeerMessages(batch.messages.map(decodePeerMessage));
         const control = [...batch.control.map(decodeControlMessage), ...batch.controlMessages.map(readControlMessage)];
-        for (const message of control) if (message) this.ready().onControl(senderOf(speaker), message);
+        for (const message of control) if (message) this.ready().onControl(senderOf(nodeIdentity), message);
       } catch (error) {
         end(
           error instanceof MalformedBytes

@@ -62,16 +62,16 @@ export class GrpcPeerTransport implements PeerTransport {
   async sendSnapshot(message: SnapshotMessage, pieces: AsyncIterable<Uint8Array>): Promise<void> {
     const address = this.links.get(message.to)?.peer.controlAddress;
     if (address === undefined) throw new DcacheError('UNREACHABLE', `no address is known for raft id ${message.to}`);
-    await this.once(address, (client) => streamSnapshot(client, address, this.speaker(), message, pieces));
+    await this.once(address, (client) => streamSnapshot(client, address, this.nodeIdentity(), message, pieces));
   }
 
   hello(controlAddress: string, timeoutMs: number): Promise<NodeIdentity> {
-    return this.once(controlAddress, (client) => greetPeer(client, controlAddress, this.speaker(), timeoutMs));
+    return this.once(controlAddress, (client) => greetPeer(client, controlAddress, this.nodeIdentity(), timeoutMs));
   }
 
   join(controlAddress: string, replaces: boolean, timeoutMs: number): Promise<JoinAnswer> {
     return this.once(controlAddress, (client) =>
-      joinThrough(client, controlAddress, this.speaker(), replaces, timeoutMs),
+      joinThrough(client, controlAddress, this.nodeIdentity(), replaces, timeoutMs),
     );
   }
 
@@ -80,9 +80,9 @@ export class GrpcPeerTransport implements PeerTransport {
     this.links.clear();
   }
 
-  private speaker(): NodeIdentity {
+  private nodeIdentity(): NodeIdentity {
     if (this.handler === undefined) throw new Error('the transport is used before it serves');
-    return this.handler.speaker();
+    return this.handler.nodeIdentity();
   }
 
   private async once<T>(address: string, call: (client: ReturnType<typeof openChannel>) => Promise<T>): Promise<T> {
@@ -98,7 +98,7 @@ export class GrpcPeerTransport implements PeerTransport {
 
   private linkListener(): PeerLinkListener {
     return {
-      speaker: () => this.speaker(),
+      nodeIdentity: () => this.nodeIdentity(),
       onConnected: () => this.handler?.onPeerConnected(),
       onBroken: (peer) => this.handler?.onPeerUnreachable(peer.raftId),
       onRefused: (peer, message) => this.handler?.onRefusedByPeer(peer.nodeId, message),

@@ -76,8 +76,8 @@ export function writeError({ code, message }: Pick<DcacheError, 'code' | 'messag
 }
 
 function readError({ code, message, newerCode }: WireError): DcacheError {
-  const told = newerCode ?? code;
-  return new DcacheError(isErrorCode(told) ? told : 'OUTCOME_UNKNOWN', message);
+  const wireCode = newerCode ?? code;
+  return new DcacheError(isErrorCode(wireCode) ? wireCode : 'OUTCOME_UNKNOWN', message);
 }
 
 /** Converts a reply. Throws the DcacheError that it carries, or OUTCOME_UNKNOWN if it cannot be interpreted. */
@@ -123,11 +123,11 @@ export function readReply(wire: WireReply | undefined): WholeReply {
       return { type: 'change-hash', count, value: value ?? null, version };
     }
     case 'transaction': {
-      const { applied, replies, told } = wire.value;
+      const { applied, replies, told: encodedReply } = wire.value;
       return {
         type: 'transaction',
         replies: applied ? replies.map(readPart) : null,
-        ...(told === undefined ? {} : { encodedReply: told }),
+        ...(encodedReply === undefined ? {} : { encodedReply }),
       };
     }
     case 'scan': {

@@ -36,7 +36,7 @@ export class QuietConnection {
   }
 
   /** Returns whether the connection is being probed. If so, nothing should be sent until `onChecked` is called. */
-  isInDoubt(): boolean {
+  isSuspect(): boolean {
     const isQuiet = nowMs() - this.heardAtMs > QUIET_MS || Math.abs(Date.now() - this.heardAt) > QUIET_MS;
     if (isQuiet && !this.isAsking) this.ask();
     return this.isAsking;

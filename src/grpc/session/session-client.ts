@@ -236,16 +236,16 @@ export class SessionClient {
       if (!this.connecting && this.queue.length + this.largeQueue.length > 0) void this.connect();
       return;
     }
-    if (this.sentRequests === 0 && this.quiet?.isInDoubt() === true) return;
+    if (this.sentRequests === 0 && this.quiet?.isSuspect() === true) return;
     if (this.pieceBytes !== undefined && this.largeQueue.length > 0) this.admitLarge();
-    if (this.queue.length > 0 && this.pacer.mayLeave(Math.min(this.queue.length, this.room)))
+    if (this.queue.length > 0 && this.pacer.mayLeave(Math.min(this.queue.length, this.freeSlots)))
       this.writeQueue(this.stream);
     if (this.grants.length + this.givenUp.length > 0) this.write(this.stream, []);
     this.writePieces(this.stream);
   }
 
   /** The number of further requests that may be sent to the node. */
-  private get room(): number {
+  private get freeSlots(): number {
     return LIMITS.maxRequestsPerSession - this.sentRequests;
   }
 
@@ -265,7 +265,7 @@ export class SessionClient {
   }
 
   private writeQueue(stream: Stream): void {
-    while (this.queue.length > 0 && !this.blocked && this.room > 0) this.writeBatch(stream);
+    while (this.queue.length > 0 && !this.blocked && this.freeSlots > 0) this.writeBatch(stream);
   }
 
   private writeBatch(stream: Stream): void {
@@ -275,7 +275,7 @@ export class SessionClient {
     this.pacer.beginBatch();
     for (const next of this.queue) {
       const size = requestBytes(next.request);
-      if (this.room === 0 || (batch.length > 0 && bytes + size > LIMITS.maxSessionBatchBytes)) break;
+      if (this.freeSlots === 0 || (batch.length > 0 && bytes + size > LIMITS.maxSessionBatchBytes)) break;
       taken++;
       if (!this.calls.isPending(next)) continue;
       const value = this.pieceBytes === 0 ? undefined : streamedValueOf(next.request);

@@ -50,7 +50,7 @@ export class SessionReplies {
   private blocked = false;
   /** The id of the request whose piece the stream has not accepted yet. */
   private sending: number | undefined;
-  private isSendingInVain = false;
+  private isDiscarding = false;
   private closed = false;
 
   /**
@@ -114,7 +114,7 @@ export class SessionReplies {
   /** Drops the value of a reply that the client no longer wants. */
   drop(id: number): void {
     this.forgetTimer(id);
-    if (this.sending === id) this.isSendingInVain = true;
+    if (this.sending === id) this.isDiscarding = true;
     else this.values.drop(id);
     this.flushLater();
   }
@@ -166,9 +166,9 @@ export class SessionReplies {
 
   private takeBatch(): WireKvReply[] {
     let bytes = 0;
-    const end = this.replies.findIndex(({ reply }, place) => {
+    const end = this.replies.findIndex(({ reply }, index) => {
       bytes += bytesOf(reply);
-      return place > 0 && bytes > LIMITS.maxSessionBatchBytes;
+      return index > 0 && bytes > LIMITS.maxSessionBatchBytes;
     });
     return this.replies.splice(0, end < 0 ? this.replies.length : end);
   }
@@ -183,10 +183,10 @@ export class SessionReplies {
     if (piece === undefined) return;
     const { id, data, isLast } = piece;
     this.sending = id;
-    this.isSendingInVain = false;
+    this.isDiscarding = false;
     this.sink.write({ ...EMPTY_RESPONSE, pieces: [{ id, data, givenUp: false }] }, () => {
       this.sending = undefined;
-      if (isLast || this.isSendingInVain) this.drop(id);
+      if (isLast || this.isDiscarding) this.drop(id);
       this.writePieces();
     });
   }

@@ -123,7 +123,7 @@ export function writeAnswer(writer: ByteWriter, answer: Answer): void {
       }
       if (hashes.length === 0) return;
       writer.varint(hashes.length);
-      for (const place of hashes) writer.varint(place);
+      for (const index of hashes) writer.varint(index);
       return;
     }
     case 'count':
@@ -222,11 +222,11 @@ export function readAnswer(reader: ByteReader): Answer {
       }
       for (let left = kind === ANSWER.scan ? 0 : reader.varint(); left > 0; left--) {
         const encoded = reader.varint();
-        const place = kind === SCAN_WITH_COLLECTIONS ? Math.floor(encoded / COLLECTION_STEP) : encoded;
+        const index = kind === SCAN_WITH_COLLECTIONS ? Math.floor(encoded / COLLECTION_STEP) : encoded;
         const of = readCollection(kind === SCAN_WITH_COLLECTIONS ? encoded % COLLECTION_STEP : 0);
-        const entry = entries[place];
+        const entry = entries[index];
         if (entry === undefined) throw new MalformedBytes('a hash index outside its page');
-        entries[place] = { ...entry, isHash: true, ...(of === 'hash' ? {} : { of }) };
+        entries[index] = { ...entry, isHash: true, ...(of === 'hash' ? {} : { of }) };
       }
       return { type: 'scan', entries, cursor };
     }

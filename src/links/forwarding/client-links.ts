@@ -73,8 +73,8 @@ export class ClientLinks {
     try {
       service.checkCluster(clusterId);
       service.checkFounded(clusterId);
-      const said = authorization === '' ? undefined : authorization;
-      const authContext = await authContextWith(service.access, { authorization: said, identity, from });
+      const credentials = authorization === '' ? undefined : authorization;
+      const authContext = await authContextWith(service.access, { authorization: credentials, identity, from });
       authContext.checkConnection(address !== '');
       // A node that has just started would refuse every channel.
       if (type === 'pubsub' && address === '') await service.access.untilKnown();

@@ -157,8 +157,8 @@ class AnsweringLink implements LinkProtocol {
     }
     if (reply.type !== 'get' || reply.value === null) return reply;
     const { length } = reply.value;
-    const most = this.asker.forwards ? LIMITS.maxForwardBacklogBytes : LIMITS.maxClientBacklogBytes;
-    const isTooMuch = length > LIMITS.largeValueBytes || this.backlogBytes + length > most;
+    const max = this.asker.forwards ? LIMITS.maxForwardBacklogBytes : LIMITS.maxClientBacklogBytes;
+    const isTooMuch = length > LIMITS.largeValueBytes || this.backlogBytes + length > max;
     return isTooMuch ? BY_SESSION : reply;
   }
 

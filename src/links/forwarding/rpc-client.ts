@@ -49,7 +49,7 @@ export class RpcClient implements LinkProtocol {
   /** The requests waiting to be written, in order. It may include some that have timed out. */
   private queue: Call[] = [];
   private queueBytes = 0;
-  /** The number of written requests without a reply, including abandoned ones; at most maxForwardsUnderWay. */
+  /** The number of written requests without a reply, including abandoned ones; at most maxForwardsInFlight. */
   private written = 0;
   private readonly frames = new FrameWriter('requests');
   private usedMs: number;
@@ -89,9 +89,9 @@ export class RpcClient implements LinkProtocol {
     const bytes = requestBytes(request) + REQUEST_OVERHEAD_BYTES;
     const waitingBytes = this.queueBytes + this.link.backlogBytes;
     if (this.calls.pending >= LIMITS.maxRequestsInFlight || waitingBytes + bytes > LIMITS.maxForwardBacklogBytes) {
-      const told = `${this.calls.pending} requests to ${this.name} are in flight and ${waitingBytes} bytes are queued`;
+      const message = `${this.calls.pending} requests to ${this.name} are in flight and ${waitingBytes} bytes are queued`;
       const limits = `the limits are ${LIMITS.maxRequestsInFlight} and ${LIMITS.maxForwardBacklogBytes}`;
-      return caller.onFailure(new DcacheError('OVERLOADED', `${told}, ${limits}; retry shortly`));
+      return caller.onFailure(new DcacheError('OVERLOADED', `${message}, ${limits}; retry shortly`));
     }
     this.usedMs = this.deps.scheduler.nowMs();
     const deadlineMs = this.usedMs + timeoutMs + GRACE_MS;
@@ -150,7 +150,7 @@ export class RpcClient implements LinkProtocol {
   };
 
   private get mayWrite(): boolean {
-    return this.written < LIMITS.maxForwardsUnderWay;
+    return this.written < LIMITS.maxForwardsInFlight;
   }
 
   private write(call: Call, nowMs: number): void {
@@ -178,7 +178,7 @@ export class RpcClient implements LinkProtocol {
     if (call.mayHaveApplied) this.calls.abandon(call);
     else this.calls.finish(call);
     call.caller.onFailure(timeoutError(call, this.name, call.timeoutMs));
-    if (this.calls.abandoned < LIMITS.maxForwardsUnderWay) return;
+    if (this.calls.abandoned < LIMITS.maxForwardsInFlight) return;
     // A working node replies in time, if only with an error.
     this.link.fail(new LinkFault('silent', `${this.name} does not respond`));
   };

@@ -15,7 +15,16 @@ export interface NearCodec<Message> {
 }
 
 const ASKED = { read: 1, renew: 2, released: 3, goodbye: 4 } as const;
-const TOLD = { value: 1, missing: 2, declined: 3, renewed: 4, recall: 5, recallAll: 6, putOff: 7, late: 8 } as const;
+const ANSWER_KIND = {
+  value: 1,
+  missing: 2,
+  declined: 3,
+  renewed: 4,
+  recall: 5,
+  recallAll: 6,
+  putOff: 7,
+  late: 8,
+} as const;
 
 export const TO_NODE: NearCodec<ToNode> = {
   write(writer, message) {
@@ -48,8 +57,8 @@ export const TO_HOLDER: NearCodec<ToHolder> = {
     switch (message.type) {
       case 'found': {
         const { value, version, promised } = message;
-        if (value === null) writer.uint8(TOLD.missing);
-        else writer.uint8(TOLD.value).lengthAndBytes(value);
+        if (value === null) writer.uint8(ANSWER_KIND.missing);
+        else writer.uint8(ANSWER_KIND.value).lengthAndBytes(value);
         writer.varint(version).varint(promised?.forMs ?? 0);
         return (
           promised &&
@@ -60,33 +69,37 @@ export const TO_HOLDER: NearCodec<ToHolder> = {
         );
       }
       case 'declined':
-        return writer.uint8(TOLD.declined);
+        return writer.uint8(ANSWER_KIND.declined);
       case 'put-off':
-        return writer.uint8(TOLD.putOff);
+        return writer.uint8(ANSWER_KIND.putOff);
       case 'late':
-        return TO_HOLDER.write(writer.uint8(TOLD.late).varint(message.number), message.answer);
+        return TO_HOLDER.write(writer.uint8(ANSWER_KIND.late).varint(message.number), message.answer);
       case 'renewed':
-        writer.uint8(TOLD.renewed).varint(message.terms.length);
+        writer.uint8(ANSWER_KIND.renewed).varint(message.terms.length);
         return message.terms.forEach(({ partition, forMs }) => writer.varint(partition).varint(forMs));
       case 'recall':
-        if (message.tag === ALL_KEYS) return writer.uint8(TOLD.recallAll).varint(message.partition);
+        if (message.tag === ALL_KEYS) return writer.uint8(ANSWER_KIND.recallAll).varint(message.partition);
         return writer
-          .uint8(TOLD.recall)
+          .uint8(ANSWER_KIND.recall)
           .varint(message.partition)
           .varint(message.tag >>> 0);
     }
   },
   read(reader, kind) {
     switch (kind) {
-      case TOLD.putOff:
+      case ANSWER_KIND.putOff:
         return { type: 'put-off' };
-      case TOLD.late:
+      case ANSWER_KIND.late:
         return { type: 'late', number: reader.varint(), answer: answerIn(reader, reader.uint8()) };
-      case TOLD.renewed:
+      case ANSWER_KIND.renewed:
         return { type: 'renewed', terms: listIn(reader, (partition) => ({ partition, forMs: reader.varint() })) };
-      case TOLD.recall:
-      case TOLD.recallAll:
-        return { type: 'recall', partition: reader.varint(), tag: kind === TOLD.recall ? tagIn(reader) : ALL_KEYS };
+      case ANSWER_KIND.recall:
+      case ANSWER_KIND.recallAll:
+        return {
+          type: 'recall',
+          partition: reader.varint(),
+          tag: kind === ANSWER_KIND.recall ? tagIn(reader) : ALL_KEYS,
+        };
       default:
         return answerIn(reader, kind);
     }
@@ -99,9 +112,9 @@ export function messagesIn<Message>(codec: NearCodec<Message>, payload: Uint8Arr
 }
 
 function answerIn(reader: ByteReader, kind: number): ReadAnswer {
-  if (kind === TOLD.declined) return { type: 'declined' };
-  if (kind !== TOLD.value && kind !== TOLD.missing) throw new MalformedBytes(`an answer of kind ${kind}`);
-  const value = kind === TOLD.value ? reader.lengthAndBytes() : null;
+  if (kind === ANSWER_KIND.declined) return { type: 'declined' };
+  if (kind !== ANSWER_KIND.value && kind !== ANSWER_KIND.missing) throw new MalformedBytes(`an answer of kind ${kind}`);
+  const value = kind === ANSWER_KIND.value ? reader.lengthAndBytes() : null;
   return { type: 'found', value, version: reader.varint(), promised: promiseIn(reader) };
 }
 

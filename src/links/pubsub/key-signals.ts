@@ -42,12 +42,12 @@ export class KeySignals {
     this.links = links;
     this.queues = new WaitQueues(watch, eventLoopScheduler);
     const interest = new Interest(watch, eventLoopScheduler, (keys) => Promise.resolve(this.tracked.onChanged(keys)));
-    const tell = async (address: string, change: InterestChange): Promise<boolean> => {
+    const announce = async (address: string, change: InterestChange): Promise<boolean> => {
       if (address !== ownAddress) return address !== '' && (await this.links.to(address)?.ask(change)) !== undefined;
       interest.change(change);
       return true;
     };
-    this.tracked = new TrackedKeys({ topology, tell, scheduler: eventLoopScheduler });
+    this.tracked = new TrackedKeys({ topology, announce, scheduler: eventLoopScheduler });
     const own = this.queues.open();
     this.waits = new Waits({
       topology,

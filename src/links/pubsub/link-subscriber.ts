@@ -30,7 +30,7 @@ export function linkSubscriberOf(pubSub: PubSub, link: Link, authContext: AuthCo
     requireName(view, subject);
     const name = Uint8Array.from(view);
     const onMessage = (message: Message): void => {
-      if (mayUseChannel(authContext, message.channel)) end.tell(number, message);
+      if (mayUseChannel(authContext, message.channel)) end.deliver(number, message);
     };
     const one = { subject, name, onMessage };
     listening.set(number, one);

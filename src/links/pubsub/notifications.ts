@@ -53,7 +53,7 @@ export class Notifications {
     this.letters = letters;
     const classes = /[KE]/.test(letters) ? letters.replace('A', USUAL).replaceAll(/[KE]/g, '') : '';
     this.watch.listen(classes, (event) => this.onEvent(event));
-    for (const look of this.awaited) look();
+    for (const check of this.awaited) check();
   }
 
   /** Resolves when this node has applied the setting, or after a timeout. */
@@ -61,15 +61,15 @@ export class Notifications {
     return new Promise((resolve) => {
       const finish = (): void => {
         clearTimeout(timer);
-        this.awaited.delete(look);
+        this.awaited.delete(check);
         resolve();
       };
-      const look = (): void => {
+      const check = (): void => {
         if (this.letters === letters) finish();
       };
       const timer = setTimeout(finish, SETTLING_MS);
-      this.awaited.add(look);
-      look();
+      this.awaited.add(check);
+      check();
     });
   }
 

@@ -144,7 +144,7 @@ export class PubSub {
   }
 
   /** Closes the links of the client library, which then subscribes at another node. Returns their number. */
-  disconnectGuests(): number {
+  disconnectSubscribers(): number {
     const links = [...this.guests.keys()];
     for (const link of links) link.close();
     return links.length;

@@ -43,7 +43,7 @@ export class PubSubResponder implements LinkProtocol {
    * Sends a published message.
    * @param number The number of the subscription request.
    */
-  tell(number: number, message: Message): void {
+  deliver(number: number, message: Message): void {
     this.messages.addMessage(number, message);
     this.deps.link.onBatched(this.messages.bytes);
   }

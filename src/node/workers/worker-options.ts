@@ -44,10 +44,10 @@ export interface WorkerPlan {
 
 /** Returns the number of workers, which is 1 for an ordinary node. Throws CONFIG_INVALID. */
 export function resolveWorkers({ workers = 1 }: NodeOptions, founders: number): number {
-  const most = Math.floor(LIMITS.maxNodes / founders);
-  if (workers <= most) return whole('workers', workers, 1, most);
+  const max = Math.floor(LIMITS.maxNodes / founders);
+  if (workers <= max) return whole('workers', workers, 1, max);
   const reason = `each worker is a node, and a cluster has at most ${LIMITS.maxNodes}`;
-  throw invalid('workers', String(workers), `at most ${most} for ${founders} initial members: ${reason}`);
+  throw invalid('workers', String(workers), `at most ${max} for ${founders} initial members: ${reason}`);
 }
 
 /**

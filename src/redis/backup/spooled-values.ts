@@ -17,7 +17,7 @@ import { SortedSet } from '../../types/sorted-set.js';
 import type { CollectionSource, StringSource } from '../dump/write-values.js';
 
 const RANGE_BYTES = 256 * 1024;
-const RECORDS_A_PIECE = 64;
+const RECORDS_PER_PIECE = 64;
 
 /** Returns whether all records under a head exist. Eviction or a loss may have removed some, which deletes the key. */
 export function* isComplete(partition: SpooledPartition, head: RecordView): Paced<boolean> {
@@ -25,7 +25,7 @@ export function* isComplete(partition: SpooledPartition, head: RecordView): Pace
   const hash = head.kind === RECORD_HEAD ? undefined : new StoredHash(partition, head.key(), head);
   for (let index = 0; index < records.count; index++) {
     if (hash?.hasLost(bucketAt(hash, index)) ?? records.find(index) === 0) return false;
-    if ((index + 1) % RECORDS_A_PIECE === 0) yield;
+    if ((index + 1) % RECORDS_PER_PIECE === 0) yield;
   }
   return true;
 }

@@ -33,10 +33,10 @@ export interface BlockingRow extends CommandRow {
 }
 
 /** The longest delay that a timer supports. A longer timeout blocks forever. */
-const MOST_MS = 2 ** 31 - 1;
+const MAX_MS = 2 ** 31 - 1;
 const NOTHING = ['*-1\r\n', '$-1\r\n', '_\r\n'].map((text) => Buffer.from(text));
 const NO_ARRAY: Reply = { type: 'no-array' };
-const TIME_IS_OVER: Reply = { type: 'no-array' };
+const TIMED_OUT: Reply = { type: 'no-array' };
 
 export function blockingCommand(group: CommandGroup, row: BlockingRow): Command {
   const { waitsFor, withOne, timeout, handler, ...rest } = row;
@@ -112,7 +112,7 @@ export async function takeOrWait(client: RedisClient, keys: readonly Buffer[], w
   const first = await findingOf(waiting.attempt(true), waiting);
   let reply = typeof first === 'object' ? first.result : await waitInLine(client, keys, waiting, sinceMs);
   // A client gets a nil reply only after a check has confirmed that the keys are empty.
-  if (reply === TIME_IS_OVER && first === 'unsure') reply = await waiting.attempt(false);
+  if (reply === TIMED_OUT && first === 'unsure') reply = await waiting.attempt(false);
   if (reply === HUNG_UP) client.cutOff();
   return isNothing(reply) ? NO_ARRAY : reply;
 }
@@ -132,7 +132,7 @@ async function waitInLine(
     reserves,
     take: (key, isPresent) => (isPresent && reserves ? takeAtOnce : takeIfThere)(client, Buffer.from(key), waiting),
   });
-  const timer = waitMs > MOST_MS ? undefined : setTimeout(() => wait.stop(TIME_IS_OVER), waitMs);
+  const timer = waitMs > MAX_MS ? undefined : setTimeout(() => wait.stop(TIMED_OUT), waitMs);
   const forgetUsers = service.access.listen(() => {
     try {
       for (const key of keys) client.authContext.check({ type: 'inspect', key });

@@ -1,6 +1,6 @@
 /** Implements the list commands (types/list.ts). */
 import { EMPTY_BYTES } from '../../base/bytes.js';
-import { announce, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { announce, ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
 import { nameOf } from '../../store/databases.js';
 import { ALWAYS } from '../../store/requests.js';
 import { type End, List } from '../../types/list.js';
@@ -22,7 +22,7 @@ import {
   word,
 } from '../exec/command.js';
 import { type CommandContext, type Handler, notifyRemoval } from '../exec/handler.js';
-import { A_STEP, type Removal, removingCommand } from '../fallback/index.js';
+import { ITEMS_PER_STEP, type Removal, removingCommand } from '../fallback/index.js';
 import { OK, type Reply } from '../resp/replies.js';
 import { countingElements } from './field-reads.js';
 
@@ -38,7 +38,7 @@ export function endAmong(args: readonly Buffer[], index: number): End {
 }
 
 /** Resolves a list index, where a negative index counts from the end. */
-const placeIn = (length: number, index: number): number => (index < 0 ? length + index : index);
+const indexIn = (length: number, index: number): number => (index < 0 ? length + index : index);
 
 const PUSH_EVENTS = { left: 'lpush', right: 'rpush' } as const;
 const POP_EVENTS = { left: 'lpop', right: 'rpop' } as const;
@@ -110,13 +110,13 @@ function* popFrom(context: CommandContext, key: Uint8Array, end: End, count: num
 
 const at: Handler = ({ keyspace }, args) => {
   const list = List.open(keyspace, arg(args, 0));
-  return list.length === 0 ? null : (list.at(placeIn(list.length, integer(arg(args, 1)))) ?? null);
+  return list.length === 0 ? null : (list.at(indexIn(list.length, integer(arg(args, 1)))) ?? null);
 };
 
 /** Converts an inclusive start and stop into a half-open range. */
 function rangeIn(length: number, start: number, stop: number): readonly [from: number, to: number] {
-  const from = Math.max(0, placeIn(length, start));
-  const to = Math.min(length, placeIn(length, stop) + 1);
+  const from = Math.max(0, indexIn(length, start));
+  const to = Math.min(length, indexIn(length, stop) + 1);
   return from < to ? [from, to] : [0, 0];
 }
 
@@ -146,7 +146,7 @@ function* trim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
 
 const TRIM_IN_STEPS: Removal = {
   step: `local keepsFirst = ARGV[1] == '0'
-    local count = math.min(${A_STEP}, redis.call('LLEN', KEYS[1]) - (keepsFirst and ARGV[2] + 1 or -ARGV[1]))
+    local count = math.min(${ITEMS_PER_STEP}, redis.call('LLEN', KEYS[1]) - (keepsFirst and ARGV[2] + 1 or -ARGV[1]))
     if count <= 0 then return 0 end
     redis.call('LTRIM', KEYS[1], keepsFirst and 0 or count, keepsFirst and -count - 1 or -1)
     return count`,
@@ -161,10 +161,10 @@ const TRIM_IN_STEPS: Removal = {
 function setAt(context: CommandContext, args: readonly Buffer[]): Reply {
   const list = List.open(context.keyspace, arg(args, 0));
   if (list.length === 0) throw new CommandError('ERR no such key');
-  const place = placeIn(list.length, integer(arg(args, 1)));
-  if (place < 0 || place >= list.length) throw new CommandError('ERR index out of range');
-  list.removeAt(place);
-  list.insert(place, arg(args, 2));
+  const index = indexIn(list.length, integer(arg(args, 1)));
+  if (index < 0 || index >= list.length) throw new CommandError('ERR index out of range');
+  list.removeAt(index);
+  list.insert(index, arg(args, 2));
   list.save();
   context.notify('l', 'lset', arg(args, 0));
   return OK;
@@ -175,9 +175,9 @@ function* insertBeside(context: CommandContext, args: readonly Buffer[]): Paced<
   if (where !== 'before' && where !== 'after') throw syntaxError();
   const list = List.open(context.keyspace, arg(args, 0));
   if (list.length === 0) return 0;
-  const [place] = yield* list.find(arg(args, 2), { from: 'left', count: 1 });
-  if (place === undefined) return -1;
-  list.insert(where === 'before' ? place : place + 1, arg(args, 3));
+  const [index] = yield* list.find(arg(args, 2), { from: 'left', count: 1 });
+  if (index === undefined) return -1;
+  list.insert(where === 'before' ? index : index + 1, arg(args, 3));
   list.save();
   context.notify('l', 'linsert', arg(args, 0));
   return list.length;
@@ -187,22 +187,22 @@ function* removeEqual(context: CommandContext, args: readonly Buffer[]): Paced<R
   const count = integer(arg(args, 1));
   const list = List.open(context.keyspace, arg(args, 0));
   const from = count < 0 ? 'right' : 'left';
-  const places = yield* list.find(arg(args, 2), { from, count: count === 0 ? Infinity : Math.abs(count) });
+  const indexes = yield* list.find(arg(args, 2), { from, count: count === 0 ? Infinity : Math.abs(count) });
   // Removing from the end keeps the remaining indexes valid.
-  if (from === 'left') places.reverse();
-  for (const [i, place] of places.entries()) {
-    list.removeAt(place);
-    if ((i + 1) % ITEMS_A_PIECE === 0) yield;
+  if (from === 'left') indexes.reverse();
+  for (const [i, index] of indexes.entries()) {
+    list.removeAt(index);
+    if ((i + 1) % ITEMS_PER_PIECE === 0) yield;
   }
   list.save();
-  if (places.length > 0) notifyRemoval(context, 'l', 'lrem', arg(args, 0), list.length);
-  return places.length;
+  if (indexes.length > 0) notifyRemoval(context, 'l', 'lrem', arg(args, 0), list.length);
+  return indexes.length;
 }
 
 function* position(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   let rank = 1;
   let count: number | undefined;
-  let mostRead = 0;
+  let maxRead = 0;
   for (let i = 2; i < args.length; i += 2) {
     const option = word(args, i);
     if (!['rank', 'count', 'maxlen'].includes(option)) throw syntaxError();
@@ -210,7 +210,7 @@ function* position(context: CommandContext, args: readonly Buffer[]): Paced<Repl
     if (option === 'rank') rank = number;
     else if (number < 0) throw new CommandError(`ERR ${option.toUpperCase()} can't be negative`);
     else if (option === 'count') count = number;
-    else mostRead = number;
+    else maxRead = number;
   }
   if (rank === 0) throw new CommandError(NO_RANK);
   if (rank < -MAX_INT64) throw new CommandError('ERR value is out of range');
@@ -218,10 +218,10 @@ function* position(context: CommandContext, args: readonly Buffer[]): Paced<Repl
   const wanted = count === 0 ? Infinity : (count ?? 1);
   const list = List.open(context.keyspace, arg(args, 0));
   const from = rank < 0 ? 'right' : 'left';
-  const most = mostRead === 0 ? Infinity : mostRead;
-  const found = yield* list.find(arg(args, 1), { from, count: skipped + wanted, mostRead: most });
-  const places = found.slice(skipped);
-  return count === undefined ? (places[0] ?? null) : places;
+  const max = maxRead === 0 ? Infinity : maxRead;
+  const found = yield* list.find(arg(args, 1), { from, count: skipped + wanted, maxRead: max });
+  const indexes = found.slice(skipped);
+  return count === undefined ? (indexes[0] ?? null) : indexes;
 }
 
 const NO_RANK =

@@ -6,7 +6,7 @@ import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
-import { ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
+import { ITEMS_PER_PIECE, mapPaced, type Paced } from '../../base/paced.js';
 import { SCAN_END } from '../../store/hashes/buckets.js';
 import { eachFieldIn, type Field, fieldsIn } from '../../store/hashes/fields.js';
 import { pageIn } from '../../store/hashes/hash-answers.js';
@@ -18,7 +18,7 @@ import type { CommandContext } from '../exec/handler.js';
  */
 const DRAW_BYTES = 2 * 1024;
 /** After this many draws per field, either most buckets are empty or the counted fields have been removed. */
-const MOST_DRAWS = 64;
+const MAX_DRAWS = 64;
 /** The overhead of a field in a reply, in addition to its own bytes. */
 const REPLY_BYTES = 16;
 
@@ -76,7 +76,7 @@ export function* randomFields(
   if (wanted * DRAW_BYTES < valueBytes && 2 * wanted < fieldCount) {
     const drawn = new Map<string | number, Field>();
     let unfetched: DcacheError | undefined;
-    for (let draw = 0; drawn.size < wanted && draw < wanted * (unfetched ? 1 : MOST_DRAWS); draw++) {
+    for (let draw = 0; drawn.size < wanted && draw < wanted * (unfetched ? 1 : MAX_DRAWS); draw++) {
       const [at, share] = [below(context, SCAN_END), context.random()];
       try {
         const { value } = context.keyspace.ask({ type: 'get', key, hash: { type: 'some', at, of } });
@@ -104,7 +104,7 @@ export function* pickedAmong(context: CommandContext, fields: Field[], count: nu
     const index = below(context, fields.length);
     const field = fields[index];
     if (field === undefined) break;
-    if (picked.push(field) % ITEMS_A_PIECE === 0) yield;
+    if (picked.push(field) % ITEMS_PER_PIECE === 0) yield;
     if (count > 0) fields.copyWithin(index, -1).pop();
     bytes += field.name.length + field.value.length + REPLY_BYTES;
     if (bytes > maxRandomBytes(context)) {

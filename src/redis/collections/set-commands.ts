@@ -2,7 +2,7 @@
 import { ByteSlab, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
-import { chained, filterPaced, forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
+import { chained, filterPaced, forEachPaced, ITEMS_PER_PIECE, mapPaced, type Paced } from '../../base/paced.js';
 import { fieldBytes, FieldCursor } from '../../store/hashes/fields.js';
 import { pageIn } from '../../store/hashes/hash-answers.js';
 import type { AnswerTo, Keyspace } from '../../store/keyspace.js';
@@ -54,11 +54,11 @@ const areMembers = (keyspace: Keyspace, key: Uint8Array, members: readonly Uint8
 
 function* remove(context: CommandContext, event: string, key: Uint8Array, members: readonly Uint8Array[]): Paced<void> {
   let version = 0;
-  for (let at = 0; at < members.length; at += ITEMS_A_PIECE) {
+  for (let at = 0; at < members.length; at += ITEMS_PER_PIECE) {
     if (at > 0) yield;
     ({ version } = change(context.keyspace, key, {
       type: 'remove',
-      names: members.slice(at, at + ITEMS_A_PIECE),
+      names: members.slice(at, at + ITEMS_PER_PIECE),
       ...SET,
     }));
   }
@@ -144,9 +144,9 @@ function* filterByLookups(
   wanted: 0 | 1,
 ): Paced<Uint8Array[]> {
   const kept: Uint8Array[] = [];
-  for (let at = 0; at < members.length; at += ITEMS_A_PIECE) {
+  for (let at = 0; at < members.length; at += ITEMS_PER_PIECE) {
     if (at > 0 || context.isPauseDue === true) yield;
-    const some = members.slice(at, at + ITEMS_A_PIECE);
+    const some = members.slice(at, at + ITEMS_PER_PIECE);
     const found = areMembers(context.keyspace, key, some);
     kept.push(...some.filter((_, i) => found[i] === wanted));
   }

@@ -182,14 +182,14 @@ function readsOthers(args: readonly Buffer[]): boolean {
 
 /** Returns the position of the key after STORE. If STORE is repeated, the last one counts. */
 function targetKeyIndex(args: readonly Buffer[]): Command['keys'] {
-  let place = 0;
+  let index = 0;
   for (let i = 1; i < args.length - 1; i++) {
     const option = word(args, i);
-    if (option === 'store') place = i + 2;
+    if (option === 'store') index = i + 2;
     if (['store', 'by', 'get'].includes(option)) i++;
     else if (option === 'limit') i += 2;
   }
-  return place === 0 ? NO_KEYS : [place, place, 1];
+  return index === 0 ? NO_KEYS : [index, index, 1];
 }
 
 const USAGE = 'key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA]';

@@ -6,7 +6,7 @@ import { assert } from '../../base/assert.js';
 import { ByteSlab, toLatin1 } from '../../base/bytes.js';
 import { groupsOf } from '../../base/groups.js';
 import { LargeMap } from '../../base/large-map.js';
-import { chained, forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced, sortPaced } from '../../base/paced.js';
+import { chained, forEachPaced, ITEMS_PER_PIECE, mapPaced, type Paced, sortPaced } from '../../base/paced.js';
 import type { Keyspace } from '../../store/keyspace.js';
 import { inOrder, readScores, type ScoredMember, SortedSet } from '../../types/sorted-set.js';
 import {
@@ -186,7 +186,7 @@ function* mergeByLookups(
 ): Paced<Scores> {
   const { keyspace } = context;
   const merged = new LargeMap<number>();
-  for (const group of groupsOf(totals, ITEMS_A_PIECE, Infinity, () => 0)) {
+  for (const group of groupsOf(totals, ITEMS_PER_PIECE, Infinity, () => 0)) {
     const members = group.map(([member]) => SLAB.fromLatin1(member));
     const scores = isSet
       ? fieldValues(keyspace, key, members, 'set').map((found) => (found === null ? undefined : 1))

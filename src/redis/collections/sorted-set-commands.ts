@@ -1,7 +1,7 @@
 /** Implements the sorted-set commands for single members and for the members at either end. */
 import { groupsOf } from '../../base/groups.js';
 import { LargeMap } from '../../base/large-map.js';
-import { forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
+import { forEachPaced, ITEMS_PER_PIECE, mapPaced, type Paced } from '../../base/paced.js';
 import { nameOf } from '../../store/databases.js';
 import type { Keyspace } from '../../store/keyspace.js';
 import { membersIn, readScores, type ScoredMember, SortedSet } from '../../types/sorted-set.js';
@@ -108,7 +108,7 @@ export function* addAll(
   let [added, changed, seen] = [0, 0, 0];
   let lastScore: number | undefined;
   for (const { member, score: given } of members) {
-    if (++seen % ITEMS_A_PIECE === 0) yield;
+    if (++seen % ITEMS_PER_PIECE === 0) yield;
     const old = set.scoreOf(member);
     const score = increments ? (old ?? 0) + given : given;
     if (Number.isNaN(score)) throw new CommandError('ERR resulting score is not a number (NaN)');
@@ -199,13 +199,13 @@ interface Popped {
 
 /** Handles the arguments `numkeys key [key ...] MIN|MAX [COUNT count]`. */
 export function* popFromAnySortedSet(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
-  const places = integerFrom(1, arg(args, 0), 'numkeys should be greater than 0');
-  const options = args.slice(1 + places);
+  const rankCount = integerFrom(1, arg(args, 0), 'numkeys should be greater than 0');
+  const options = args.slice(1 + rankCount);
   const end = word(options, 0);
   if (end !== 'min' && end !== 'max') throw syntaxError();
   if (options.length !== 1 && (options.length !== 3 || word(options, 1) !== 'count')) throw syntaxError();
   const count = options.length === 1 ? 1 : integerFrom(1, arg(options, 2), 'count should be greater than 0');
-  const popped = yield* popFirstScored(context, args.slice(1, 1 + places), end, count);
+  const popped = yield* popFirstScored(context, args.slice(1, 1 + rankCount), end, count);
   if (popped === undefined) return { type: 'no-array' };
   return [popped.name, yield* mapPaced(popped.taken, scoredPair)];
 }
@@ -215,19 +215,19 @@ function* random(context: CommandContext, args: readonly Buffer[]): Paced<Reply>
   const set = SortedSet.open(context.keyspace, arg(args, 0));
   if (query === undefined) return set.at(below(context, set.count))?.member ?? null;
   const { count, withValues } = query;
-  const ranks = count < 0 ? repeatingPlaces(context, set.count, -count) : places(context, set.count, count);
+  const ranks = count < 0 ? repeatingPlaces(context, set.count, -count) : rankCount(context, set.count, count);
   const found = yield* membersAt(set, ranks, count < 0 ? maxRandomBytes(context) : Infinity);
   return withValues ? yield* scoredReply(found) : found.map(({ member }) => member);
 }
 
 /** Picks `count` distinct ranks with Floyd's algorithm. */
-function* places(context: CommandContext, of: number, count: number): Iterable<number> {
+function* rankCount(context: CommandContext, of: number, count: number): Iterable<number> {
   const chosen = new LargeMap<true>();
   for (let last = Math.max(0, of - count); last < of; last++) {
     const drawn = below(context, last + 1);
-    const place = chosen.has(`${drawn}`) ? last : drawn;
-    chosen.set(`${place}`, true);
-    yield place;
+    const rank = chosen.has(`${drawn}`) ? last : drawn;
+    chosen.set(`${rank}`, true);
+    yield rank;
   }
 }
 
@@ -241,7 +241,7 @@ const REPLY_BYTES = 32;
 function* membersAt(set: SortedSet, chosen: Iterable<number>, maxBytes: number): Paced<ScoredMember[]> {
   const members: ScoredMember[] = [];
   let bytes = 0;
-  for (const ranks of groupsOf(chosen, ITEMS_A_PIECE, Infinity, () => 0)) {
+  for (const ranks of groupsOf(chosen, ITEMS_PER_PIECE, Infinity, () => 0)) {
     yield* set.readRanksAhead(ranks.map((rank) => [rank, rank + 1]));
     for (const rank of ranks) {
       const found = set.at(rank);
@@ -250,7 +250,7 @@ function* membersAt(set: SortedSet, chosen: Iterable<number>, maxBytes: number):
       bytes += found.member.length + REPLY_BYTES;
       if (bytes > maxBytes) throw new CommandError(`ERR the members exceed ${maxBytes} bytes; request fewer`);
     }
-    if (ranks.length === ITEMS_A_PIECE) yield;
+    if (ranks.length === ITEMS_PER_PIECE) yield;
   }
   return members;
 }

@@ -41,11 +41,11 @@ function scoreBound(bytes: Buffer): Bound<number> {
   return { value, isExcluded };
 }
 
-function byScore(least: Buffer, most: Buffer): Range {
-  const [min, max] = [scoreBound(least), scoreBound(most)];
+function byScore(lower: Buffer, upper: Buffer): Range {
+  const [min, max] = [scoreBound(lower), scoreBound(upper)];
   return (set) => {
-    const from = set.placeOfScore(min.value, min.isExcluded);
-    return [from, set.placeOfScore(max.value, !max.isExcluded)];
+    const from = set.rankOfScore(min.value, min.isExcluded);
+    return [from, set.rankOfScore(max.value, !max.isExcluded)];
   };
 }
 
@@ -59,13 +59,13 @@ function lexBound(bytes: Buffer): '-' | '+' | Bound<Buffer> {
   return { value: bytes.subarray(1), isExcluded: text.startsWith('(') };
 }
 
-function byLex(least: Buffer, most: Buffer): Range {
-  const [min, max] = [lexBound(least), lexBound(most)];
+function byLex(lower: Buffer, upper: Buffer): Range {
+  const [min, max] = [lexBound(lower), lexBound(upper)];
   return (set) => {
     const rankOf = (bound: typeof min, isLast: boolean): number => {
       if (typeof bound === 'string') return bound === '-' ? 0 : set.count;
       const isBehind = bound.isExcluded !== isLast;
-      return placeOfMember(set, concatBytes([bound.value, isBehind ? ZERO : EMPTY_BYTES]));
+      return rankOfMember(set, concatBytes([bound.value, isBehind ? ZERO : EMPTY_BYTES]));
     };
     return [rankOf(min, false), rankOf(max, true)];
   };
@@ -75,7 +75,7 @@ function byLex(least: Buffer, most: Buffer): Range {
  * Returns the number of members that sort before `member` by their bytes. If scores differ, they must be in the same
  * order as the bytes; otherwise the result is unspecified, as in Redis.
  */
-function placeOfMember(set: SortedSet, member: Uint8Array): number {
+function rankOfMember(set: SortedSet, member: Uint8Array): number {
   const first = set.at(0);
   const last = set.at(set.count - 1);
   if (first === undefined || last === undefined) return 0;

@@ -6,20 +6,20 @@ import type { RankRange } from '../../types/read-ahead.js';
 import { SortedSet } from '../../types/sorted-set.js';
 import { arg, type Command, type CommandRow, integer } from '../exec/command.js';
 import { type CommandContext, type Handler, notifyRemoval } from '../exec/handler.js';
-import { A_STEP, type Removal, removingCommand } from '../fallback/index.js';
+import { ITEMS_PER_STEP, type Removal, removingCommand } from '../fallback/index.js';
 import { type RangeKind, rangeOf, sizeOf } from './sorted-set-ranges.js';
 
 /** The most members removed by one log entry. This many take a node a few tenths of a second. */
 const MAX_UNSTAGED_MEMBERS = 10_000;
 /** The cost of a member in items. Each member has a field in its own bucket, whereas list elements share a page. */
-const ITEMS_A_MEMBER = 25;
+const ITEMS_PER_MEMBER = 25;
 
 /**
  * What stays is written before the rest is freed, so it must fit the reserve of a full store. The steps to which a
  * command falls back there never rebuild. A set that has more members than a step is not compact.
  */
 function isWorthRebuilding({ canBeStaged }: CommandContext, removed: number, left: number): boolean {
-  return canBeStaged === true && removed > A_STEP && left <= A_STEP;
+  return canBeStaged === true && removed > ITEMS_PER_STEP && left <= ITEMS_PER_STEP;
 }
 
 /** Replaces the set with its members outside a range. The old one is freed lazily, without reading its members. */
@@ -48,7 +48,7 @@ const removing = (name: string, kind: RangeKind): Handler =>
     else if (size > MAX_UNSTAGED_MEMBERS && context.isStaged !== true && REMOVALS[kind].isRepeatable?.(args) !== false)
       throw new DcacheError('VALUE_TOO_LARGE', `${size} members are too many to remove atomically`);
     else {
-      yield* announce(size * ITEMS_A_MEMBER);
+      yield* announce(size * ITEMS_PER_MEMBER);
       yield* set.remove(...ranks);
       set.save();
     }
@@ -57,7 +57,7 @@ const removing = (name: string, kind: RangeKind): Handler =>
   };
 
 const inRange = (order: string): Removal => ({
-  step: `local members = redis.call('ZRANGE', KEYS[1], ARGV[1], ARGV[2], '${order}', 'LIMIT', 0, ${A_STEP})
+  step: `local members = redis.call('ZRANGE', KEYS[1], ARGV[1], ARGV[2], '${order}', 'LIMIT', 0, ${ITEMS_PER_STEP})
     return #members > 0 and redis.call('ZREM', KEYS[1], unpack(members)) or 0`,
 });
 
@@ -65,7 +65,7 @@ const REMOVALS: Readonly<Record<RangeKind, Removal>> = {
   score: inRange('BYSCORE'),
   lex: inRange('BYLEX'),
   rank: {
-    step: `local last = math.min(redis.call('ZCARD', KEYS[1]) + ARGV[2], ARGV[1] + ${A_STEP - 1})
+    step: `local last = math.min(redis.call('ZCARD', KEYS[1]) + ARGV[2], ARGV[1] + ${ITEMS_PER_STEP - 1})
       return last >= 0 and redis.call('ZREMRANGEBYRANK', KEYS[1], ARGV[1], last) or 0`,
     // Only a range that keeps a fixed number at either end is idempotent.
     isRepeatable: (args) => integer(arg(args, 1)) >= 0 && integer(arg(args, 2)) < 0,

@@ -15,7 +15,7 @@ import {
   word,
 } from '../exec/command.js';
 import type { CommandContext } from '../exec/handler.js';
-import { A_STEP, removingCommand } from '../fallback/index.js';
+import { ITEMS_PER_STEP, removingCommand } from '../fallback/index.js';
 import { OK, type Reply } from '../resp/replies.js';
 import { countingElements } from './field-reads.js';
 import { invalidId, readId, readRange } from './stream-id.js';
@@ -32,7 +32,7 @@ export const entryReply = ({ id, content }: Entry): Reply => [idText(id), conten
 
 interface Trim {
   /** The number of entries to keep, or the lowest ID to keep. */
-  readonly most?: number | undefined;
+  readonly max?: number | undefined;
   readonly from?: bigint | undefined;
   /** The maximum number of entries to remove. */
   readonly limit: number;
@@ -65,9 +65,9 @@ function optionsIn(args: readonly Buffer[], isAdding: boolean): AddOptions {
       const threshold = arg(args, ++i);
       if (option === 'minid') trim = { from: readId(threshold), limit: Infinity };
       else {
-        const most = integer(threshold);
-        if (most < 0) throw new CommandError('ERR The MAXLEN argument must be >= 0.');
-        trim = { most, limit: Infinity };
+        const max = integer(threshold);
+        if (max < 0) throw new CommandError('ERR The MAXLEN argument must be >= 0.');
+        trim = { max, limit: Infinity };
       }
     } else if (i + 1 < args.length && option === 'limit') {
       limit = integer(arg(args, ++i));
@@ -84,7 +84,7 @@ function optionsIn(args: readonly Buffer[], isAdding: boolean): AddOptions {
   if (limit !== undefined && !isAbout) throw syntaxError('LIMIT cannot be used without the special ~ option');
   return {
     trim: trim && {
-      most: trim.most,
+      max: trim.max,
       from: trim.from,
       isAbout,
       limit: (limit ?? (isAbout ? USUAL_LIMIT : 0)) || Infinity,
@@ -94,8 +94,8 @@ function optionsIn(args: readonly Buffer[], isAdding: boolean): AddOptions {
   };
 }
 
-function* trimBy(stream: Stream, { most, from, limit, isAbout }: Trim): Paced<number> {
-  const excess = from === undefined ? stream.length - (most ?? 0) : stream.rankOf(from);
+function* trimBy(stream: Stream, { max, from, limit, isAbout }: Trim): Paced<number> {
+  const excess = from === undefined ? stream.length - (max ?? 0) : stream.rankOf(from);
   const wanted = Math.min(excess, limit);
   const count = isAbout === true && wanted < stream.length ? wanted - (wanted % TRIMMED_TOGETHER) : wanted;
   if (count <= 0) return 0;
@@ -283,7 +283,7 @@ const ROWS: readonly CommandRow[] = [
 ];
 
 /** The number of entries trimmed per step. With `~` only whole batches are removed. */
-const TRIMMED_A_STEP = Math.ceil(A_STEP / TRIMMED_TOGETHER) * TRIMMED_TOGETHER;
+const TRIMMED_PER_STEP = Math.ceil(ITEMS_PER_STEP / TRIMMED_TOGETHER) * TRIMMED_TOGETHER;
 
 export const STREAM_COMMANDS: readonly Command[] = [
   ...ROWS.map((row) => toCommand('stream', row)),
@@ -300,8 +300,8 @@ export const STREAM_COMMANDS: readonly Command[] = [
       handler: trim,
     },
     {
-      step: `local count = redis.call('XTRIM', KEYS[1], ARGV[1], '~', ARGV[#ARGV], 'LIMIT', ${TRIMMED_A_STEP})
-        return count < ${TRIMMED_A_STEP} and count + redis.call('XTRIM', KEYS[1], unpack(ARGV)) or count`,
+      step: `local count = redis.call('XTRIM', KEYS[1], ARGV[1], '~', ARGV[#ARGV], 'LIMIT', ${TRIMMED_PER_STEP})
+        return count < ${TRIMMED_PER_STEP} and count + redis.call('XTRIM', KEYS[1], unpack(ARGV)) or count`,
       // A command with its own LIMIT is not idempotent.
       isRepeatable: (args) => args.length <= 4,
     },

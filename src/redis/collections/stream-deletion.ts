@@ -1,5 +1,5 @@
 /** Implements XDELEX and XACKDEL, which delete stream entries with regard to the consumer groups that refer to them. */
-import { ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
+import { ITEMS_PER_PIECE, mapPaced, type Paced } from '../../base/paced.js';
 import { Stream } from '../../types/stream.js';
 import {
   arg,
@@ -54,7 +54,7 @@ function* deleteEntries(context: CommandContext, args: readonly Buffer[], acknow
     return stream.remove(id) || own !== undefined ? DELETED : NOT_FOUND;
   }
   const replies: number[] = [];
-  for (const id of ids) if (replies.push(yield* deleteOne(id)) % ITEMS_A_PIECE === 0) yield;
+  for (const id of ids) if (replies.push(yield* deleteOne(id)) % ITEMS_PER_PIECE === 0) yield;
   for (const group of groups) group.save();
   stream.save();
   if (stream.length < length) context.notify('t', 'xdel', stream.key);

@@ -1,6 +1,6 @@
 /** Implements the consumer-group commands, except for reading (stream-read.ts). */
 import { LIMITS } from '../../base/limits.js';
-import { ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
+import { ITEMS_PER_PIECE, mapPaced, type Paced } from '../../base/paced.js';
 import { nameOf } from '../../store/databases.js';
 import { type Entry, entryBytes, Stream } from '../../types/stream.js';
 import type { Group } from '../../types/stream-group.js';
@@ -19,7 +19,7 @@ import {
   word,
 } from '../exec/command.js';
 import type { CommandContext } from '../exec/handler.js';
-import { A_STEP, type Removal, removingCommand } from '../fallback/index.js';
+import { ITEMS_PER_STEP, type Removal, removingCommand } from '../fallback/index.js';
 import { OK, type Reply } from '../resp/replies.js';
 import { entryReply } from './stream-commands.js';
 import { readId, readRange } from './stream-id.js';
@@ -30,7 +30,7 @@ const NO_ARRAY: Reply = { type: 'no-array' };
 /** XAUTOCLAIM examines this many times the requested number of entries. */
 const LOOKED_AT = 10;
 /** Redis rejects larger counts as invalid. */
-const MOST_CLAIMED = 2 ** 55;
+const MAX_CLAIMED = 2 ** 55;
 
 interface Opened {
   readonly stream: Stream;
@@ -61,9 +61,9 @@ function* acknowledge(context: CommandContext, args: readonly Buffer[]): Paced<R
 
 function* pending(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const options = args.slice(2);
-  let leastIdleMs = 0;
+  let minIdleMs = 0;
   if (options.length > 0 && word(options, 0) === 'idle') {
-    leastIdleMs = integer(arg(options, 1));
+    minIdleMs = integer(arg(options, 1));
     options.splice(0, 2);
     if (options.length === 0) throw syntaxError();
   }
@@ -76,7 +76,7 @@ function* pending(context: CommandContext, args: readonly Buffer[]): Paced<Reply
   if (options.length > 3 && consumer === undefined) return [];
   const { nowMs } = context;
   const [from, to] = range;
-  const deliveredByMs = leastIdleMs > 0 ? nowMs - leastIdleMs : Infinity;
+  const deliveredByMs = minIdleMs > 0 ? nowMs - minIdleMs : Infinity;
   const found = yield* group.findPending({ from, to, count, consumer, deliveredByMs });
   return yield* mapPaced(found, ({ id, consumer: { name }, deliveredMs, deliveries }) => {
     return [idText(id), name, Math.max(0, nowMs - deliveredMs), deliveries];
@@ -130,7 +130,7 @@ function* claimOptionsIn(args: readonly Buffer[], nowMs: number): Paced<ClaimOpt
 }
 
 function* claim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
-  const leastIdleMs = Math.max(
+  const minIdleMs = Math.max(
     0,
     integerFrom(-Number.MAX_SAFE_INTEGER, arg(args, 3), 'Invalid min-idle-time argument for XCLAIM'),
   );
@@ -144,7 +144,7 @@ function* claim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> 
   const granted = context.quota.grant(options.ids.length);
   let bytes = 0;
   for (const [i, id] of options.ids.entries()) {
-    if ((i + 1) % ITEMS_A_PIECE === 0) yield;
+    if ((i + 1) % ITEMS_PER_PIECE === 0) yield;
     if (claimed.length === granted || bytes >= LIMITS.maxGroupReadBytes) break;
     const old = group.pendingOf(id);
     const entry = stream.find(id);
@@ -152,7 +152,7 @@ function* claim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> 
       yield* group.settle(id);
       continue;
     }
-    if (old === undefined ? !options.isForced : Math.max(0, nowMs - old.deliveredMs) < leastIdleMs) continue;
+    if (old === undefined ? !options.isForced : Math.max(0, nowMs - old.deliveredMs) < minIdleMs) continue;
     const { deliveredMs, isShort } = options;
     const deliveries = options.deliveries ?? (old?.deliveries ?? 1) + (isShort ? 0 : 1);
     yield* group.deliver({ id, consumer, deliveredMs, deliveries });
@@ -166,7 +166,7 @@ function* claim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> 
 }
 
 function* claimOld(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
-  const leastIdleMs = Math.max(
+  const minIdleMs = Math.max(
     0,
     integerFrom(-Number.MAX_SAFE_INTEGER, arg(args, 3), 'Invalid min-idle-time argument for XAUTOCLAIM'),
   );
@@ -176,7 +176,7 @@ function* claimOld(context: CommandContext, args: readonly Buffer[]): Paced<Repl
     const option = word(args, i);
     if (option === 'count') {
       count = integerFrom(1, arg(args, ++i), 'COUNT must be > 0');
-      if (count > MOST_CLAIMED) throw new CommandError('ERR COUNT must be > 0');
+      if (count > MAX_CLAIMED) throw new CommandError('ERR COUNT must be > 0');
     } else if (option === 'justid') isShort = true;
     else throw syntaxError();
   }
@@ -191,14 +191,14 @@ function* claimOld(context: CommandContext, args: readonly Buffer[]): Paced<Repl
   let bytes = 0;
   let [next] = yield* group.findPending({ from, count: 1 });
   while (next !== undefined && attempts-- > 0) {
-    if (attempts % ITEMS_A_PIECE === ITEMS_A_PIECE - 1) yield;
+    if (attempts % ITEMS_PER_PIECE === ITEMS_PER_PIECE - 1) yield;
     if (claimed.length + deleted.length === granted || bytes >= LIMITS.maxGroupReadBytes) break;
     const { id, deliveredMs, deliveries } = next;
     const entry = stream.find(id);
     if (entry === undefined) {
       yield* group.settle(id);
       deleted.push(id);
-    } else if (Math.max(0, nowMs - deliveredMs) >= leastIdleMs) {
+    } else if (Math.max(0, nowMs - deliveredMs) >= minIdleMs) {
       yield* group.deliver({ id, consumer, deliveredMs: nowMs, deliveries: deliveries + (isShort ? 0 : 1) });
       claimed.push(entry);
     }
@@ -370,8 +370,8 @@ const XGROUP: CommandRow = {
 
 /** DESTROY and DELCONSUMER acknowledge pending entries until the rest fits one step. `ARGV` is the subcommand, the group and perhaps the consumer. */
 const REMOVAL_IN_STEPS: Removal = {
-  step: `local pending = redis.call('XPENDING', KEYS[1], ARGV[2], '-', '+', ${A_STEP}, unpack(ARGV, 3))
-    if #pending < ${A_STEP} then return redis.call('XGROUP', ARGV[1], KEYS[1], unpack(ARGV, 2)) end
+  step: `local pending = redis.call('XPENDING', KEYS[1], ARGV[2], '-', '+', ${ITEMS_PER_STEP}, unpack(ARGV, 3))
+    if #pending < ${ITEMS_PER_STEP} then return redis.call('XGROUP', ARGV[1], KEYS[1], unpack(ARGV, 2)) end
     for i, entry in ipairs(pending) do pending[i] = entry[1] end
     return redis.call('XACK', KEYS[1], ARGV[2], unpack(pending))`,
   isRepeatable: (args) => ['destroy', 'delconsumer'].includes(word(args, 0)),

@@ -100,7 +100,7 @@ function* describeFully(stream: Stream, count: number): Paced<Reply> {
   return map({ ...inShort(stream), entries, groups });
 }
 
-function* look(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
+function* inspect(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const subcommand = word(args, 0);
   if (!['stream', 'groups', 'consumers'].includes(subcommand)) {
     throw new CommandError(`ERR unknown subcommand '${arg(args, 0).toString()}'. Try XINFO HELP.`);
@@ -140,5 +140,5 @@ export const XINFO_COMMAND: Command = toCommand('stream', {
   since: '5.0.0',
   usage: 'STREAM key [FULL [COUNT count]] | GROUPS key | CONSUMERS key group',
   summary: 'Describes a stream, its consumer groups and their consumers',
-  handler: look,
+  handler: inspect,
 });

@@ -1,6 +1,6 @@
 /** Implements XREAD and XREADGROUP, which read new stream entries and may block. */
 import { LIMITS } from '../../base/limits.js';
-import { ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
+import { ITEMS_PER_PIECE, mapPaced, type Paced } from '../../base/paced.js';
 import { nameOf } from '../../store/databases.js';
 import { valuesIn } from '../../store/hashes/hash-answers.js';
 import { isStorableKey } from '../../store/request-checks.js';
@@ -54,7 +54,7 @@ function streamsArgumentIndex(args: readonly Buffer[]): number | undefined {
   return undefined;
 }
 
-function placesOfKeys(args: readonly Buffer[]): Command['keys'] {
+function indexesOfKeys(args: readonly Buffer[]): Command['keys'] {
   const at = streamsArgumentIndex(args);
   const count = at === undefined ? 0 : (args.length - at) / 2;
   return at === undefined || count < 1 || !Number.isInteger(count) ? NO_KEYS : [at + 1, at + count, 1];
@@ -223,7 +223,7 @@ function* deliverNew(
   const entries = yield* stream.entriesAt(first, quota.grant(Math.min(count, stream.length - first)), maxBytes);
   const firstId = stream.firstId();
   for (const [i, { id }] of entries.entries()) {
-    if ((i + 1) % ITEMS_A_PIECE === 0) yield;
+    if ((i + 1) % ITEMS_PER_PIECE === 0) yield;
     countRead(stream, group, id, firstId);
     if (!isSettled) yield* group.deliver({ id, consumer, deliveredMs: nowMs, deliveries: 1 });
   }
@@ -254,7 +254,7 @@ function* repeat(
   for (const one of yield* group.findPending({ from: after + 1n, count: granted, consumer })) {
     const entry = stream.find(one.id);
     replies.push(entry === undefined ? [idText(one.id), { type: 'no-array' }] : entryReply(entry));
-    if (replies.length % ITEMS_A_PIECE === 0) yield;
+    if (replies.length % ITEMS_PER_PIECE === 0) yield;
     if (entry === undefined) continue;
     yield* group.deliver({ ...one, deliveredMs: nowMs, deliveries: one.deliveries + 1 });
     bytes += entryBytes(entry);
@@ -280,7 +280,7 @@ function readCommand(row: CommandRow): Command {
   const command: Command = toCommand('stream', {
     ...row,
     keys: NO_KEYS,
-    findKeys: placesOfKeys,
+    findKeys: indexesOfKeys,
     isBarrier: true,
     delivers: 'upToCount',
     run: async (client, args) => {

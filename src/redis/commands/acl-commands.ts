@@ -8,11 +8,11 @@ import type { Reply } from '../resp/replies.js';
 const CHANGED_ELSEWHERE = 'ERR users are managed with `dcache user set` and `dcache user remove`';
 
 /** The user of a cluster that has no users: Redis's default user, with all permissions. */
-const EVERYBODY: User = { name: 'default', role: 'admin', prefixes: [], passwords: [], needsNoPassword: true };
+const DEFAULT_USER: User = { name: 'default', role: 'admin', prefixes: [], passwords: [], needsNoPassword: true };
 
 function usersOf({ node }: RedisClient): readonly User[] {
   const { access } = node.service;
-  return access.isOpen ? [EVERYBODY] : access.all;
+  return access.isOpen ? [DEFAULT_USER] : access.all;
 }
 
 function commandsOf(user: User): string {

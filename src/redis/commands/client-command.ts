@@ -49,12 +49,12 @@ function kill(client: RedisClient, args: readonly Buffer[]): Reply {
  */
 function unblock({ others }: RedisClient, args: readonly Buffer[]): Reply {
   const number = integer(arg(args, 0));
-  const way = args.length < 2 ? 'timeout' : word(args, 1);
-  if (args.length > 2 || (way !== 'timeout' && way !== 'error')) {
+  const mode = args.length < 2 ? 'timeout' : word(args, 1);
+  if (args.length > 2 || (mode !== 'timeout' && mode !== 'error')) {
     throw new CommandError('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR');
   }
   const wait = [...others].find(({ id }) => id === number)?.wait;
-  const isError = way === 'error';
+  const isError = mode === 'error';
   wait?.stop(isError ? errorReply('UNBLOCKED client unblocked via CLIENT UNBLOCK') : { type: 'no-array' });
   return wait === undefined ? 0 : 1;
 }

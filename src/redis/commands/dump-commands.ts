@@ -1,7 +1,7 @@
 /** Implements DUMP and RESTORE, which tools use to copy keys between servers. */
 import { asDcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { finished, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { finished, ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
 import type { Collection } from '../../store/collection.js';
 import { anyIn } from '../../store/hashes/hash-answers.js';
 import { ALWAYS, FOREVER, type Lifetime, type PinnedValue, type SeenKey } from '../../store/requests.js';
@@ -111,12 +111,12 @@ function* restore(context: CommandContext, args: readonly Buffer[]): Paced<Reply
     keyspace.ask({ type: 'set', key, value: dumped.value, lifetime, condition: ALWAYS, returnOld: false });
   else {
     const fields = dumped.of === 'zset' && allowsCompactTrees ? compacted(dumped.fields) : dumped.fields;
-    for (let at = 0; at < fields.length; at += ITEMS_A_PIECE) {
+    for (let at = 0; at < fields.length; at += ITEMS_PER_PIECE) {
       if (at > 0) yield;
       keyspace.ask({
         type: 'change-hash',
         key,
-        change: { type: 'set', fields: fields.slice(at, at + ITEMS_A_PIECE), of: dumped.of },
+        change: { type: 'set', fields: fields.slice(at, at + ITEMS_PER_PIECE), of: dumped.of },
       });
     }
     if (lifetime.type !== 'forever') keyspace.ask({ type: 'expire', key, lifetime });

@@ -74,8 +74,8 @@ function expiry(command: string, unitMs: bigint, isAbsolute: boolean): Handler {
   return ({ keyspace }, args) => {
     const conditions = lifetimeConditions(args.slice(2));
     const ms = int64(arg(args, 1)) * unitMs;
-    const most = MAX_INT64 - (isAbsolute ? 0n : BigInt(Date.now()));
-    if (ms > most || ms < -MAX_INT64 - 1n) throw new CommandError(`ERR invalid expire time in '${command}' command`);
+    const max = MAX_INT64 - (isAbsolute ? 0n : BigInt(Date.now()));
+    if (ms > max || ms < -MAX_INT64 - 1n) throw new CommandError(`ERR invalid expire time in '${command}' command`);
     const lifetime: Lifetime =
       isAbsolute || ms <= 0n ? { type: 'until', atMs: endOf(isAbsolute ? ms : 0n) } : lifetimeAfter(ms);
     return Number(keyspace.ask({ type: 'expire', key: arg(args, 0), lifetime, conditions }).applied);
@@ -146,9 +146,9 @@ function randomKey(client: RedisClient): Promise<Reply> {
   // In a database with one partition, a random partition number would always lead to its first key.
   const isTogether = database >= FIRST_TOGETHER;
   const first = isTogether ? partitionNumber(slotOf(markOf(database)), partitions) : 0;
-  const place = (first + Math.random() * (isTogether ? 1 : partitions)) * 2 ** 32;
+  const index = (first + Math.random() * (isTogether ? 1 : partitions)) * 2 ** 32;
   return client.requests.alone(async () => {
-    for (const start of [1 + Math.floor(place), 0]) {
+    for (const start of [1 + Math.floor(index), 0]) {
       let from = start;
       do {
         const { entries, next } = await client.scanFrom(database, from, EMPTY_BYTES, 1);

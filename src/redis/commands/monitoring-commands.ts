@@ -4,7 +4,7 @@ import { shownName } from '../../store/databases.js';
 import { recordBytes, RECORD_VALUE } from '../../store/segments/record.js';
 import { arg, CommandError, integer, NO_KEYS, syntaxError, word, type Command } from '../exec/command.js';
 import { OK, type Reply } from '../resp/replies.js';
-import { mayMonitor, MOST_MONITORS } from '../server/monitors.js';
+import { mayMonitor, MAX_MONITORS } from '../server/monitors.js';
 import type { RedisClient, RedisNode } from '../server/redis-client.js';
 import { LATENCY_COMMAND } from './latency-command.js';
 
@@ -44,7 +44,7 @@ function monitor(client: RedisClient): Reply {
   const { monitors } = client.stats;
   if (client.isExecuting) throw new CommandError('ERR MONITOR is not allowed in a transaction');
   if (!mayMonitor(client.authContext)) throw new CommandError('NOPERM MONITOR needs an admin who may use all keys');
-  if (monitors.size >= MOST_MONITORS) throw new CommandError(`ERR this port already has ${MOST_MONITORS} monitors`);
+  if (monitors.size >= MAX_MONITORS) throw new CommandError(`ERR this port already has ${MAX_MONITORS} monitors`);
   monitors.add(client);
   return OK;
 }

@@ -12,19 +12,19 @@ import type { Reply } from '../resp/replies.js';
 import type { RedisClient } from '../server/redis-client.js';
 
 /** The thresholds of Redis 7.0's default configuration. */
-const MOST_EMBEDDED_BYTES = 44;
-const MOST_LISTED_FIELDS = 512;
-const MOST_LISTED_MEMBERS = 128;
-const MOST_LISTED_BYTES = 64;
-const MOST_INTEGERS = 512;
+const MAX_EMBEDDED_BYTES = 44;
+const MAX_LISTED_FIELDS = 512;
+const MAX_LISTED_MEMBERS = 128;
+const MAX_LISTED_BYTES = 64;
+const MAX_INTEGERS = 512;
 /** The maximum size of one field of a listpack-encoded hash, including its lengths. */
-const LISTED_FIELD_BYTES = 2 * MOST_LISTED_BYTES + 2;
+const LISTED_FIELD_BYTES = 2 * MAX_LISTED_BYTES + 2;
 
 /** Like Redis's LFU counter, the frequency is logarithmic and has eight bits. */
 const frequencyOf = (requests: number): number => Math.min(255, Math.round(10 * Math.log2(1 + requests)));
 
 /** @param requests The recent requests for the key, which only the node that was asked knows. */
-function* look(context: CommandContext, args: readonly Buffer[], requests?: number): Paced<Reply> {
+function* inspect(context: CommandContext, args: readonly Buffer[], requests?: number): Paced<Reply> {
   const subcommand = word(args, 0);
   if (subcommand === 'help' && args.length === 1) return helpOf(OBJECT_COMMAND);
   if (!['encoding', 'freq', 'idletime', 'refcount'].includes(subcommand)) {
@@ -49,7 +49,7 @@ function* look(context: CommandContext, args: readonly Buffer[], requests?: numb
 }
 
 function encodingOf(context: CommandContext, key: Uint8Array, valueBytes: number): Reply {
-  if (valueBytes > MOST_EMBEDDED_BYTES) return 'raw';
+  if (valueBytes > MAX_EMBEDDED_BYTES) return 'raw';
   const { value } = context.keyspace.ask({ type: 'get', key });
   return value === null ? null : isInteger(Buffer.from(value).toString('latin1')) ? 'int' : 'embstr';
 }
@@ -71,17 +71,17 @@ function* collectionEncodingOf(
     case 'hash':
       return hashEncodingOf(context, key, valueBytes, fieldCount);
     case 'set': {
-      const members = fieldCount > MOST_INTEGERS ? [] : yield* readAll(context.keyspace, key);
+      const members = fieldCount > MAX_INTEGERS ? [] : yield* readAll(context.keyspace, key);
       const areIntegers = members.every((member) => isInteger(Buffer.from(member).toString('latin1')));
       return members.length > 0 && areIntegers ? 'intset' : 'hashtable';
     }
     case 'zset': {
       // A member accounts for at most its own field, a leaf and a branch. This avoids reading a large set.
-      if (fieldCount > 3 * MOST_LISTED_MEMBERS + 1) return 'skiplist';
+      if (fieldCount > 3 * MAX_LISTED_MEMBERS + 1) return 'skiplist';
       const set = SortedSet.open(context.keyspace, key);
-      if (set.count > MOST_LISTED_MEMBERS) return 'skiplist';
+      if (set.count > MAX_LISTED_MEMBERS) return 'skiplist';
       const members = yield* set.slice(0, set.count);
-      return members.some(({ member }) => member.length > MOST_LISTED_BYTES) ? 'skiplist' : 'listpack';
+      return members.some(({ member }) => member.length > MAX_LISTED_BYTES) ? 'skiplist' : 'listpack';
     }
     default:
       return of === 'list' ? 'quicklist' : of;
@@ -89,12 +89,12 @@ function* collectionEncodingOf(
 }
 
 function hashEncodingOf(context: CommandContext, key: Uint8Array, valueBytes: number, fieldCount: number): Reply {
-  if (fieldCount > MOST_LISTED_FIELDS || valueBytes > fieldCount * LISTED_FIELD_BYTES) return 'hashtable';
+  if (fieldCount > MAX_LISTED_FIELDS || valueBytes > fieldCount * LISTED_FIELD_BYTES) return 'hashtable';
   const { value } = context.keyspace.ask({ type: 'get', key, hash: { type: 'all' } });
   if (value === null) return null;
   const cursor = new FieldCursor(value);
   while (cursor.next()) {
-    if (Math.max(cursor.name.length, cursor.value.length) > MOST_LISTED_BYTES) return 'hashtable';
+    if (Math.max(cursor.name.length, cursor.value.length) > MAX_LISTED_BYTES) return 'hashtable';
   }
   return 'listpack';
 }
@@ -103,7 +103,7 @@ function run({ requests, protocol, node }: RedisClient, args: readonly Buffer[])
   const key = args[1] ?? arg(args, 0);
   const recent = node.service.activity.busyKeys.requestsFor(key);
   return requests.change(key, 'read', (ask) =>
-    scatterGather(ask, (context) => look(context, args, recent), args, protocol),
+    scatterGather(ask, (context) => inspect(context, args, recent), args, protocol),
   );
 }
 
@@ -118,5 +118,5 @@ export const OBJECT_COMMAND: Command = toCommand('generic', {
     "Returns the encoding that Redis would use. FREQ grows with this node's requests for the key in the last 20 to " +
     '40 seconds, and IDLETIME is 0',
   run,
-  handler: look,
+  handler: inspect,
 });

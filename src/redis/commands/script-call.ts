@@ -74,7 +74,7 @@ export function callOf(client: RedisClient, args: readonly Buffer[], isReadOnly:
     database: client.database,
     keys: splitsKeys ? keys.filter(isStorableKey) : keys,
     unstorable: splitsKeys
-      ? keys.flatMap((key, place) => (isStorableKey(key) ? [] : { place, name: nameOf(key) }))
+      ? keys.flatMap((key, index) => (isStorableKey(key) ? [] : { index, name: nameOf(key) }))
       : undefined,
     args: args.slice(2 + keys.length),
     readsOnly: isReadOnly || !mayWrite(client),

@@ -19,7 +19,7 @@ const FLAGS: readonly CommandFlag[] = ['noscript', 'stale', 'movablekeys'];
 const READS: readonly CommandFlag[] = ['readonly', ...FLAGS];
 
 /** Returns the key positions of a request, or none if the request is invalid. */
-function placesOfKeys(args: readonly Buffer[]): Command['keys'] {
+function indexesOfKeys(args: readonly Buffer[]): Command['keys'] {
   try {
     const { length } = keysBehind(args);
     return length === 0 ? NO_KEYS : [3, 2 + length, 1];
@@ -188,7 +188,7 @@ const EVALS: readonly Omit<Command, 'group' | 'keys' | 'arity'>[] = [
 ];
 
 export const SCRIPT_COMMANDS: readonly Command[] = [
-  ...EVALS.map((row) => ({ ...row, arity: -3, keys: NO_KEYS, group: 'scripting', findKeys: placesOfKeys }) as const),
+  ...EVALS.map((row) => ({ ...row, arity: -3, keys: NO_KEYS, group: 'scripting', findKeys: indexesOfKeys }) as const),
   {
     name: 'script',
     arity: -2,

@@ -93,7 +93,7 @@ async function execute(call: Call, text: Buffer, ask?: Ask, keyless?: KeylessOut
 /**
  * The maximum number of runs of a script. Each run may request new key lists based on what it found in earlier ones.
  */
-const MOST_RUNS = 16;
+const MAX_RUNS = 16;
 
 /** Returns `encodedReply`, unless the script must run again with the key lists that it requested. */
 function withLists(call: Call, text: Buffer, encodedReply: Uint8Array, ask?: Ask): Uint8Array | Promise<Uint8Array> {
@@ -110,7 +110,7 @@ export async function listKeys(
   wanted: readonly WantedList[],
   { lists, runs }: ListedKeys = { lists: [], runs: 0 },
 ): Promise<ListedKeys> {
-  if (runs === MOST_RUNS)
+  if (runs === MAX_RUNS)
     throw new CommandError('ERR the script keeps calling KEYS with new patterns; nothing was changed');
   const { features } = client.node.service;
   return {

@@ -12,8 +12,8 @@ export function lifetimeOf(option: string, value: Buffer, command: string): Life
   const given = int64(value);
   const ms = option.startsWith('ex') ? given * 1000n : given;
   const isAbsolute = option.endsWith('at');
-  const most = MAX_INT64 - (isAbsolute ? 0n : BigInt(Date.now()));
-  if (given <= 0n || ms > most) throw new CommandError(`ERR invalid expire time in '${command}' command`);
+  const max = MAX_INT64 - (isAbsolute ? 0n : BigInt(Date.now()));
+  if (given <= 0n || ms > max) throw new CommandError(`ERR invalid expire time in '${command}' command`);
   return isAbsolute ? { type: 'until', atMs: endOf(ms) } : lifetimeAfter(ms);
 }
 

@@ -165,14 +165,14 @@ async function stringOf(sender: RequestSender, key: Buffer): Promise<ReturnType<
  * Runs MGET key by key, which pins large values. The total reply size is bounded, since a request of a few MB can name a large value a million times.
  */
 function getEach(sender: RequestSender, keys: readonly Buffer[]): Promise<Reply> {
-  const most = LIMITS.maxRedisValuesReplyBytes;
+  const max = LIMITS.maxRedisValuesReplyBytes;
   let bytes = 0;
   const getOne = async (key: Buffer): Promise<ReturnType<typeof valueOf>> => {
-    const value = bytes > most ? null : await stringOf(sender, key);
+    const value = bytes > max ? null : await stringOf(sender, key);
     if (value !== null) bytes += value instanceof Uint8Array ? value.length : value.value.bytes;
-    if (bytes <= most) return value;
+    if (bytes <= max) return value;
     releaseRedisReply(value);
-    throw new CommandError(`ERR the values exceed ${most} bytes; request fewer keys at a time`);
+    throw new CommandError(`ERR the values exceed ${max} bytes; request fewer keys at a time`);
   };
   return forEachKey(keys, getOne, releaseRedisReply);
 }

@@ -19,9 +19,9 @@ import { isError, OK, type Reply } from '../resp/replies.js';
 import type { RedisClient } from '../server/redis-client.js';
 import { moveSilently } from './rename-commands.js';
 
-const NAMES_A_TRANSACTION = 1_000;
+const NAMES_PER_TRANSACTION = 1_000;
 /** The names are listed first, because a scan would meet the moved keys again. */
-const MOST_NAME_BYTES = 128 * 1024 ** 2;
+const MAX_NAME_BYTES = 128 * 1024 ** 2;
 const NAME_OVERHEAD_BYTES = 64;
 
 /** Two keys with the same name, and a missing key in the slot of the first. */
@@ -60,7 +60,7 @@ async function namesIn(client: RedisClient, databases: readonly number[]): Promi
       seen.set(name, true);
       names.push(name);
       bytes += name.length + NAME_OVERHEAD_BYTES;
-      if (bytes > MOST_NAME_BYTES)
+      if (bytes > MAX_NAME_BYTES)
         throw new CommandError(
           `ERR the databases have more than ${names.length} key names, too many to swap; switch databases with SELECT; nothing was changed`,
         );
@@ -108,7 +108,7 @@ function swapDatabases(client: RedisClient, args: readonly Buffer[]): Reply | Pr
     let [done, steps] = [0, 0];
     try {
       while (done < names.length) {
-        for await (const count of swapAll(client, ask, names.slice(done, done + NAMES_A_TRANSACTION).map(swapOf))) {
+        for await (const count of swapAll(client, ask, names.slice(done, done + NAMES_PER_TRANSACTION).map(swapOf))) {
           done += count;
           if (++steps === 2) countFallback(client, 'keys');
         }

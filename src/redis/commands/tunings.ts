@@ -6,21 +6,21 @@
 
 interface Tuning {
   readonly atFirst: number;
-  readonly least: number;
+  readonly min: number;
 }
 
 /** The defaults of Redis 7.0. */
 const TUNINGS: ReadonlyMap<string, Tuning> = new Map([
-  ['hash-max-listpack-entries', { atFirst: 512, least: 0 }],
-  ['hash-max-listpack-value', { atFirst: 64, least: 0 }],
-  ['set-max-intset-entries', { atFirst: 512, least: 0 }],
-  ['zset-max-listpack-entries', { atFirst: 128, least: 0 }],
-  ['zset-max-listpack-value', { atFirst: 64, least: 0 }],
-  ['list-max-listpack-size', { atFirst: -2, least: -(2 ** 31) }],
-  ['list-compress-depth', { atFirst: 0, least: 0 }],
-  ['stream-node-max-bytes', { atFirst: 4096, least: 0 }],
-  ['stream-node-max-entries', { atFirst: 100, least: 0 }],
-  ['hll-sparse-max-bytes', { atFirst: 3000, least: 0 }],
+  ['hash-max-listpack-entries', { atFirst: 512, min: 0 }],
+  ['hash-max-listpack-value', { atFirst: 64, min: 0 }],
+  ['set-max-intset-entries', { atFirst: 512, min: 0 }],
+  ['zset-max-listpack-entries', { atFirst: 128, min: 0 }],
+  ['zset-max-listpack-value', { atFirst: 64, min: 0 }],
+  ['list-max-listpack-size', { atFirst: -2, min: -(2 ** 31) }],
+  ['list-compress-depth', { atFirst: 0, min: 0 }],
+  ['stream-node-max-bytes', { atFirst: 4096, min: 0 }],
+  ['stream-node-max-entries', { atFirst: 100, min: 0 }],
+  ['hll-sparse-max-bytes', { atFirst: 3000, min: 0 }],
 ]);
 
 const UNITS: Readonly<Partial<Record<string, number>>> = {
@@ -62,8 +62,8 @@ type Changes = readonly (readonly [name: string, text: string])[];
 
 export function refusalOfTunings(changes: Changes): Refusal | undefined {
   for (const [name, text] of changes) {
-    const { least = 0 } = TUNINGS.get(currentName(name)) ?? {};
-    if (!(numberIn(text) >= least)) return { name, problem: `argument must be an integer of at least ${least}` };
+    const { min = 0 } = TUNINGS.get(currentName(name)) ?? {};
+    if (!(numberIn(text) >= min)) return { name, problem: `argument must be an integer of at least ${min}` };
   }
   return undefined;
 }

@@ -4,7 +4,7 @@
  */
 import { ByteSlab, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { groupsOf } from '../../base/groups.js';
-import { finished, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { finished, ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
 import { ExternalSort } from '../scratch/external-sort.js';
 import type { ScratchSpace } from '../scratch/scratch.js';
 import type { Collection } from '../../store/collection.js';
@@ -18,7 +18,7 @@ import { badFormat, DumpError, type DumpReader, inList, scoreIn } from './dump-s
 import { itemsOfIntset, itemsOfListpack, itemsOfZiplist, itemsOfZipmap } from './packed-lists.js';
 import { TYPE } from './rdb-types.js';
 
-const BYTES_A_PIECE = 256 * 1024;
+const BYTES_PER_PIECE = 256 * 1024;
 const SLAB = new ByteSlab();
 
 /** Reads the strings of a value: elements, or names or members that are each followed by their value or score. */
@@ -115,7 +115,7 @@ function* hashFields(items: Iterable<Uint8Array>): Generator<Field, void> {
 }
 
 function piecesOf<Item extends Uint8Array | string>(items: Iterable<Item>): Iterable<readonly Item[]> {
-  return groupsOf(items, ITEMS_A_PIECE, BYTES_A_PIECE, ({ length }) => length);
+  return groupsOf(items, ITEMS_PER_PIECE, BYTES_PER_PIECE, ({ length }) => length);
 }
 
 function* listFields(elements: Iterable<Uint8Array>): PacedFields {
@@ -159,7 +159,7 @@ function* requireDistinct(members: Members, scratch: ScratchSpace, elements?: Ex
     for (const name of yield* names.sorted()) {
       if (name === previous) throw badFormat();
       previous = name;
-      if (++count % ITEMS_A_PIECE === 0) yield;
+      if (++count % ITEMS_PER_PIECE === 0) yield;
     }
   } finally {
     names.close();

@@ -6,7 +6,7 @@
  *   value  := string | count(length) element* | list(string)          depending on the type. An element is a string; two for a hash; string and score for a sorted set
  */
 import { LIMITS } from '../../base/limits.js';
-import { finished, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { finished, ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
 import { IN_MEMORY } from '../scratch/scratch.js';
 import type { Collection } from '../../store/collection.js';
 import { eachFieldIn, type Field } from '../../store/hashes/fields.js';
@@ -50,7 +50,7 @@ export function encodeCollectionDump(of: Collection, fields: Uint8Array): Buffer
 }
 
 /** The size of a piece: a few milliseconds of work, even before the code is JIT-compiled. */
-const CHECKED_BYTES_A_PIECE = 128 * 1024;
+const CHECKED_BYTES_PER_PIECE = 128 * 1024;
 
 /** Incrementally builds the dump of a string, or of a collection in the encoding of fields.ts. */
 export function* dumpInPieces(of: Collection | undefined, value: Uint8Array): Generator<undefined, Buffer, undefined> {
@@ -68,9 +68,9 @@ export function* dumpInPieces(of: Collection | undefined, value: Uint8Array): Ge
 }
 
 function* addInPieces(checksum: Crc64, bytes: Uint8Array): Generator<undefined, void, undefined> {
-  for (let at = 0; at < bytes.length; at += CHECKED_BYTES_A_PIECE) {
+  for (let at = 0; at < bytes.length; at += CHECKED_BYTES_PER_PIECE) {
     if (at > 0) yield;
-    checksum.add(bytes.subarray(at, at + CHECKED_BYTES_A_PIECE));
+    checksum.add(bytes.subarray(at, at + CHECKED_BYTES_PER_PIECE));
   }
 }
 
@@ -83,18 +83,18 @@ export function* dumpOfParts(parts: readonly Uint8Array[]): Generator<undefined,
   const checksum = new Crc64();
   for (const part of [head, ...parts, footer.subarray(0, 2)]) {
     yield* addInPieces(checksum, part);
-    if (part.length >= CHECKED_BYTES_A_PIECE) yield;
+    if (part.length >= CHECKED_BYTES_PER_PIECE) yield;
   }
   footer.writeBigUInt64LE(checksum.value, 2);
   return [head, ...parts, footer];
 }
 
 /**
- * @param mostBytes The limit on the decompressed size.
+ * @param maxBytes The limit on the decompressed size.
  * @throws DumpError if the payload is invalid.
  */
-export function decodeDump(dump: Buffer, mostBytes?: number): DumpedValue {
-  return finished(decodeInPieces(dump, mostBytes));
+export function decodeDump(dump: Buffer, maxBytes?: number): DumpedValue {
+  return finished(decodeInPieces(dump, maxBytes));
 }
 
 /**
@@ -103,11 +103,11 @@ export function decodeDump(dump: Buffer, mostBytes?: number): DumpedValue {
  */
 export function* decodeInPieces(
   dump: Buffer,
-  mostBytes: number = LIMITS.maxValueBytes,
+  maxBytes: number = LIMITS.maxValueBytes,
   indexesGroups = false,
 ): Generator<undefined, DumpedValue, undefined> {
   const { type, body: bytes } = yield* openDump(dump);
-  const body = new DumpReader(bytes, mostBytes);
+  const body = new DumpReader(bytes, maxBytes);
   if (type === TYPE.string) {
     const value = yield* body.stringPaced();
     body.mustEnd();
@@ -117,7 +117,7 @@ export function* decodeInPieces(
   const changes: string[] = [];
   const onChange = (change: string): void => void changes.push(change);
   for (const field of decodeFields(type, body, { indexesGroups, scratch: IN_MEMORY, onChange }))
-    if (field === undefined || fields.push(field) % ITEMS_A_PIECE === 0) yield;
+    if (field === undefined || fields.push(field) % ITEMS_PER_PIECE === 0) yield;
   return { of: collectionOfType(type), fields, ...(changes.length > 0 && { changes }) };
 }
 

@@ -28,13 +28,13 @@ export function encodeLibraries(codes: readonly string[]): Buffer {
 
 /** @throws DumpError */
 export function decodeLibraries(payload: Buffer): readonly string[] {
-  const most = LIMITS.maxRegistryBytes;
-  if (payload.length > most)
-    throw new DumpError(`ERR the payload has ${payload.length} bytes, at most ${most} are allowed`);
+  const max = LIMITS.maxRegistryBytes;
+  if (payload.length > max)
+    throw new DumpError(`ERR the payload has ${payload.length} bytes, at most ${max} are allowed`);
   const end = payload.length - CHECKSUM_BYTES;
   if (payload.length < FOOTER_BYTES || payload.readBigUInt64LE(end) !== crc64(payload.subarray(0, end)))
     throw new DumpError('ERR DUMP payload version or checksum are wrong');
-  const body = new DumpReader(payload.subarray(0, -FOOTER_BYTES), most);
+  const body = new DumpReader(payload.subarray(0, -FOOTER_BYTES), max);
   const codes: string[] = [];
   while (!body.isAtEnd) {
     if (body.take(1)[0] !== LIBRARY_OPCODE) throw new DumpError('ERR given type is not a function');

@@ -10,7 +10,7 @@
  *   IDMP     := duration size count (producer(string) count (name(string) ID)*)* added duplicates
  */
 import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
-import { forEachPaced, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { forEachPaced, ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
 import { ExternalSort } from '../scratch/external-sort.js';
 import type { ScratchSpace } from '../scratch/scratch.js';
 import { FieldQueue, type PacedFields } from '../../types/fields.js';
@@ -63,7 +63,7 @@ export function* readStream(
     for (const entry of entriesIn(body.string(), inList(body.string(), itemsOfListpack))) {
       if (entry.id <= stream.lastId) throw badFormat();
       stream.add(entry);
-      if (stream.length % ITEMS_A_PIECE === 0) yield;
+      if (stream.length % ITEMS_PER_PIECE === 0) yield;
       if (fields.hasReady) yield* fields.takeReady();
     }
   }
@@ -100,9 +100,9 @@ function* skipProducers(body: DumpReader): Paced<number> {
     for (let left = body.length(); left > 0; left--) {
       body.string();
       readName(body);
-      if (++records % ITEMS_A_PIECE === 0) yield;
+      if (++records % ITEMS_PER_PIECE === 0) yield;
     }
-    if (producers % ITEMS_A_PIECE === 0) yield;
+    if (producers % ITEMS_PER_PIECE === 0) yield;
   }
   body.length(); // added
   body.length(); // duplicates

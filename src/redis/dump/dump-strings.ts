@@ -16,7 +16,7 @@ export class DumpError extends Error {}
 export const badFormat = (): DumpError => new DumpError('ERR Bad data format');
 
 /** The size of a piece: a few milliseconds of work. */
-const UNPACKED_BYTES_A_PIECE = 256 * 1024;
+const UNPACKED_BYTES_PER_PIECE = 256 * 1024;
 
 /** The longest LZF back-reference has 3 bytes and stands for 264. */
 const MAX_EXPANSION = 88;
@@ -49,18 +49,18 @@ export function inList(list: Uint8Array, itemsOf: typeof itemsOfListpack): reado
   }
 }
 
-/** Reads consecutive strings, whose total decompressed size is limited to `mostBytes`. */
+/** Reads consecutive strings, whose total decompressed size is limited to `maxBytes`. */
 export class DumpReader {
   /** All input, or the part of `file` that begins at `base`. */
   private bytes: Buffer;
   private base = 0;
   private readonly file: Scratch | undefined;
-  private readonly mostBytes: number;
+  private readonly maxBytes: number;
   private at = 0;
   private unpackedBytes = 0;
 
-  constructor(input: Buffer | Scratch, mostBytes: number) {
-    this.mostBytes = mostBytes;
+  constructor(input: Buffer | Scratch, maxBytes: number) {
+    this.maxBytes = maxBytes;
     this.bytes = Buffer.isBuffer(input) ? input : input.read(0, 0);
     this.file = Buffer.isBuffer(input) ? undefined : input;
   }
@@ -113,7 +113,7 @@ export class DumpReader {
     const packedBytes = this.length();
     const length = this.length();
     this.unpackedBytes += length;
-    if (this.unpackedBytes > this.mostBytes) throw new DumpError(`ERR a value has at most ${this.mostBytes} bytes`);
+    if (this.unpackedBytes > this.maxBytes) throw new DumpError(`ERR a value has at most ${this.maxBytes} bytes`);
     if (packedBytes > this.remaining || length > MAX_EXPANSION * packedBytes) throw badFormat();
     return { length, parts: this.unpack(packedBytes, length) };
   }
@@ -161,7 +161,7 @@ export class DumpReader {
   }
 
   private *takeInParts(length: number): Generator<Uint8Array, void> {
-    const step = this.file === undefined ? length : UNPACKED_BYTES_A_PIECE;
+    const step = this.file === undefined ? length : UNPACKED_BYTES_PER_PIECE;
     for (let left = length; left > 0; left -= step) yield this.take(Math.min(left, step));
   }
 
@@ -169,10 +169,10 @@ export class DumpReader {
   private *unpack(packedBytes: number, length: number): Generator<Uint8Array, void> {
     let history: Uint8Array = new Uint8Array(0);
     for (let [packedLeft, left] = [packedBytes, length]; packedLeft > 0 || left > 0;) {
-      const wanted = Math.min(packedLeft, UNPACKED_BYTES_A_PIECE + MAX_STEP_INPUT);
+      const wanted = Math.min(packedLeft, UNPACKED_BYTES_PER_PIECE + MAX_STEP_INPUT);
       this.readAhead(wanted);
       const input = this.bytes.subarray(this.at, this.at + wanted);
-      const output = new Uint8Array(history.length + Math.min(left, UNPACKED_BYTES_A_PIECE + MAX_STEP_OUTPUT));
+      const output = new Uint8Array(history.length + Math.min(left, UNPACKED_BYTES_PER_PIECE + MAX_STEP_OUTPUT));
       output.set(history);
       const [read, end] = unpackPiece(input, output, history.length);
       if (read === 0) throw badFormat();
@@ -219,9 +219,9 @@ export function readLength(bytes: Buffer, at: number): { readonly length: number
  * is followed by n + 1 literal bytes, and any other begins a back-reference.
  */
 function unpackPiece(input: Uint8Array, output: Uint8Array, start: number): readonly [from: number, to: number] {
-  const inputEnd = Math.min(input.length, UNPACKED_BYTES_A_PIECE);
+  const inputEnd = Math.min(input.length, UNPACKED_BYTES_PER_PIECE);
   let [from, to] = [0, start];
-  while (from < inputEnd && to - start < UNPACKED_BYTES_A_PIECE) {
+  while (from < inputEnd && to - start < UNPACKED_BYTES_PER_PIECE) {
     const control = input[from++] ?? 0;
     if (control < 32) {
       const count = control + 1;

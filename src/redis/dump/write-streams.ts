@@ -9,10 +9,10 @@ import { STREAM_TYPES } from './dump-streams.js';
 import { type BackLengths, encodeListpack } from './packed-lists.js';
 import type { RdbWriter } from './rdb-writer.js';
 
-const ENTRIES_A_NODE = 100;
+const ENTRIES_PER_NODE = 100;
 /** A node ends with the entry that reaches this size. */
 const NODE_BYTES = 1024 * 1024;
-const PENDING_A_PIECE = 2_000;
+const PENDING_PER_PIECE = 2_000;
 
 /** Without active times, it uses the oldest encoding that loses nothing else. */
 export function* writeStream(
@@ -71,7 +71,7 @@ function* eachNode(
   for (let stream = new Stream(fields), from = 0; from < stream.length;) {
     // A stream caches the pages that it has read.
     if (!stream.isReusable) stream = new Stream(fields);
-    const entries = yield* stream.entriesAt(from, ENTRIES_A_NODE, NODE_BYTES);
+    const entries = yield* stream.entriesAt(from, ENTRIES_PER_NODE, NODE_BYTES);
     visit(entries);
     from += entries.length;
     const bytes = entries.reduce((sum, entry) => sum + entryBytes(entry), 0);
@@ -90,7 +90,7 @@ function writeNode(out: RdbWriter, entries: readonly Entry[], form: BackLengths)
   out.string(encodeListpack([BigInt(entries.length), 0n, BigInt(fields.length), ...fields, 0n, ...items], form));
 }
 
-/** @param open Opens the group anew. A group caches the pages that it has read. */
+/** @param open Reopens the group. A group caches the pages that it has read. */
 function* writeGroup(out: RdbWriter, open: () => Group, type: number): Paced<void> {
   let group = open();
   const { pendingCount } = group;
@@ -101,15 +101,15 @@ function* writeGroup(out: RdbWriter, open: () => Group, type: number): Paced<voi
     : new Map(consumers.map(({ number }): [number, bigint[]] => [number, []]));
   let cached = 0;
   const groupFor = (entries: number): Group => {
-    if (cached >= PENDING_A_PIECE) [group, cached] = [open(), 0];
+    if (cached >= PENDING_PER_PIECE) [group, cached] = [open(), 0];
     cached += entries;
     return group;
   };
   writeId(out, group.lastId);
   if (type !== STREAM_TYPES.first) out.count(group.entriesRead ?? MAX_HALF);
   out.count(pendingCount);
-  for (let from = 0n, done = 0; done < pendingCount; done += PENDING_A_PIECE) {
-    const count = Math.min(PENDING_A_PIECE, pendingCount - done);
+  for (let from = 0n, done = 0; done < pendingCount; done += PENDING_PER_PIECE) {
+    const count = Math.min(PENDING_PER_PIECE, pendingCount - done);
     const pending = yield* groupFor(count).findPending({ from, count });
     assert(pending.length === count, 'a group has as many pending entries as it states');
     for (const { id, consumer, deliveredMs, deliveries } of pending) {
@@ -126,8 +126,8 @@ function* writeGroup(out: RdbWriter, open: () => Group, type: number): Paced<voi
     out.string(name).time(seenMs);
     if (type === STREAM_TYPES.withActivity) out.time(activeMs === 0 ? -1 : activeMs);
     out.count(total);
-    for (let done = 0; done < total; done += PENDING_A_PIECE) {
-      const count = Math.min(PENDING_A_PIECE, total - done);
+    for (let done = 0; done < total; done += PENDING_PER_PIECE) {
+      const count = Math.min(PENDING_PER_PIECE, total - done);
       const ids = all?.slice(done, done + count) ?? (yield* groupFor(count).indexedIds(consumer, done, count));
       assert(ids.length === count, 'a consumer has as many pending entries as it states');
       for (const id of ids) if (out.raw(idBytes(id)).isPauseDue(0)) yield;

@@ -2,7 +2,7 @@
 import { DcacheError } from '../../base/errors.js';
 import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
-import { filterPaced, forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
+import { filterPaced, forEachPaced, ITEMS_PER_PIECE, mapPaced, type Paced } from '../../base/paced.js';
 import type { Ask } from '../../service/ask.js';
 import { type ListedCall, listedEval, listedKeyBuilder } from '../commands/listed-scripts.js';
 import type { ListedKeys } from '../commands/script-call.js';
@@ -199,7 +199,7 @@ async function stepsOf(
   const lastCall = runsLibrariesFirst ? all.findLastIndex(({ command }) => command.name.startsWith('fcall')) : -1;
   for (const queued of all) {
     const { command, args } = queued;
-    if (steps.length % ITEMS_A_PIECE === ITEMS_A_PIECE - 1) await pace.pause();
+    if (steps.length % ITEMS_PER_PIECE === ITEMS_PER_PIECE - 1) await pace.pause();
     if (command.name === 'select') database = databaseBehind(client.node, database, args);
     if (isEval(queued) && !listsScripts) return undefined;
     // A later EVALSHA needs the script now. Loading it again for the reply has no further effect.
@@ -239,7 +239,7 @@ async function repliesOf(
   const pace = new Pace();
   let next = 0;
   for (const { queued, keys, listed, reply: known } of steps) {
-    if (replies.length % ITEMS_A_PIECE === ITEMS_A_PIECE - 1) await pace.pause();
+    if (replies.length % ITEMS_PER_PIECE === ITEMS_PER_PIECE - 1) await pace.pause();
     const reply = keys === undefined ? (known ?? (await client.run(queued))) : (ofSent[next++] ?? null);
     replies.push(listed !== undefined && isWritten(reply) ? await publishAndReply(client, reply.bytes) : reply);
   }

@@ -6,9 +6,9 @@ import { bytesEqual, copyBytes } from '../../base/bytes.js';
 import { fnv1a } from '../../base/fnv.js';
 import type { BranchMemo } from '../../store/keyspace.js';
 
-const MOST_ENTRIES = 512;
+const MAX_ENTRIES = 512;
 /** An index takes about 400 bytes, and a sorted set of a million members has about 4,000 branches. */
-const MOST_BRANCHES = 4096;
+const MAX_BRANCHES = 4096;
 
 class Entry implements BranchMemo {
   readonly source: number;
@@ -51,15 +51,15 @@ export class BranchCache {
     const hash = fnv1a(key) & 0x3fffffff;
     const entry = this.byKeyHash.get(hash);
     if (entry?.source === source && entry.version === version && bytesEqual(entry.key, key)) return entry;
-    if (this.byKeyHash.size >= MOST_ENTRIES) this.clear();
+    if (this.byKeyHash.size >= MAX_ENTRIES) this.clear();
     this.byKeyHash.set(hash, new Entry(this, source, key, version));
     return undefined;
   }
 
   /** A full cache is emptied only after many misses, so that a working set which does not fit leaves little garbage. */
   admitsBranch(): boolean {
-    if (++this.offered > 64 * MOST_BRANCHES) this.clear();
-    return this.offered <= MOST_BRANCHES;
+    if (++this.offered > 64 * MAX_BRANCHES) this.clear();
+    return this.offered <= MAX_BRANCHES;
   }
 
   private clear(): void {

@@ -58,10 +58,10 @@ interface Waiting {
 }
 
 /** The limits of a batch, which amount to a few milliseconds of work for job-queue scripts. */
-const MOST_SCRIPTS = 64;
-const MOST_CALLS = 256;
-const MOST_WORDS = 1_000;
-const MOST_BYTES = LIMITS.maxTransactionBytes / 4;
+const MAX_SCRIPTS = 64;
+const MAX_CALLS = 256;
+const MAX_WORDS = 1_000;
+const MAX_BYTES = LIMITS.maxTransactionBytes / 4;
 /** Each of these counts with the whole value, so a batch of them easily exceeds the limit and is then sent one by one. */
 const REWRITING_COMMANDS: ReadonlySet<string> = new Set(['append', 'setrange']);
 /** Errors after which the batch had no effect, possibly because of just one of its calls. */
@@ -138,8 +138,8 @@ class CallBatch implements Batch {
   add(waiting: Waiting): boolean {
     const { bytes, words, digest, direct, kind } = waiting.call;
     const { length } = this.all;
-    const isFull = length === MOST_CALLS || this.scripts === MOST_SCRIPTS;
-    if (isFull || (length > 0 && (this.bytes + bytes > MOST_BYTES || this.words + words > MOST_WORDS))) return false;
+    const isFull = length === MAX_CALLS || this.scripts === MAX_SCRIPTS;
+    if (isFull || (length > 0 && (this.bytes + bytes > MAX_BYTES || this.words + words > MAX_WORDS))) return false;
     this.bytes += bytes;
     this.words += words;
     this.hasData ||= kind === 'data';
@@ -191,21 +191,21 @@ class CallBatch implements Batch {
     const { all } = this;
     const keys: Uint8Array[] = [];
     const known = new Map<string, number>();
-    const placeOf = (key: Uint8Array): number => {
+    const indexOf = (key: Uint8Array): number => {
       if (all.length === 1) return keys.push(key) - 1;
       const name = textOf(key);
-      const place = known.get(name) ?? keys.push(key) - 1;
-      known.set(name, place);
-      return place;
+      const index = known.get(name) ?? keys.push(key) - 1;
+      known.set(name, index);
+      return index;
     };
     const commands = all.map(({ call }) => call.asLone?.());
     if (commands.every((command) => command !== undefined)) {
-      const places = all.map(({ call }) => placeOf(call.keys[0]!));
-      return { keys, script: new LoneBatch(commands, places) };
+      const indexes = all.map(({ call }) => indexOf(call.keys[0]!));
+      return { keys, script: new LoneBatch(commands, indexes) };
     }
     const programs = all.map(({ call }) => {
       const { program, readsOnly } = call.script();
-      return { program, readsOnly, digest: call.digest ?? '', places: call.keys.map(placeOf) };
+      return { program, readsOnly, digest: call.digest ?? '', indexes: call.keys.map(indexOf) };
     });
     return {
       keys,

@@ -7,8 +7,8 @@ import { CommandError } from './command.js';
 
 export class TooLargeForOneStep extends CommandError {
   constructor() {
-    const most = LIMITS.maxTransactionBytes;
-    super(`ERR the command would read or write more than ${most} bytes atomically; nothing was changed`);
+    const max = LIMITS.maxTransactionBytes;
+    super(`ERR the command would read or write more than ${max} bytes atomically; nothing was changed`);
   }
 }
 

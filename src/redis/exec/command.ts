@@ -122,15 +122,15 @@ export function unlessWrongType<Result>(read: () => Result): Result | null {
  * Returns advice on how to put keys in the same hash slot.
  * @param isCluster Whether this is the Redis Cluster port, whose clients have only database 0.
  */
-export function waysTogether(isCluster: boolean): string {
+export function sameSlotAdvice(isCluster: boolean): string {
   const braces = 'give them a common hash tag, like {cart:7}items and {cart:7}total';
   return isCluster ? braces : `${braces}, or use one of the databases 8 to 15, whose keys are all in one slot`;
 }
 
 /** @param owners The slot owners, on the Redis Cluster port. */
 export function crossSlot(owners: SlotOwners | undefined): CommandError {
-  const wayOut = waysTogether(owners !== undefined);
-  return new CommandError(`CROSSSLOT Keys in request don't hash to the same slot: ${wayOut}`);
+  const remedy = sameSlotAdvice(owners !== undefined);
+  return new CommandError(`CROSSSLOT Keys in request don't hash to the same slot: ${remedy}`);
 }
 
 /**
@@ -202,11 +202,11 @@ export function integer(bytes: Buffer): number {
   return Number(int64(bytes));
 }
 
-/** @param problem The error message for anything but an integer of at least `least`. */
-export function integerFrom(least: number, bytes: Buffer, problem: string): number {
+/** @param problem The error message for anything but an integer of at least `min`. */
+export function integerFrom(min: number, bytes: Buffer, problem: string): number {
   const text = textOf(bytes);
   const value = /^(?:0|-?[1-9]\d{0,18})$/.test(text) ? Number(text) : NaN;
-  if (value >= least && value <= Number(MAX_INT64)) return value;
+  if (value >= min && value <= Number(MAX_INT64)) return value;
   throw new CommandError(`ERR ${problem}`);
 }
 

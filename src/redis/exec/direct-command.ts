@@ -6,7 +6,7 @@
 import { assert } from '../../base/assert.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { ITEMS_A_PIECE } from '../../base/paced.js';
+import { ITEMS_PER_PIECE } from '../../base/paced.js';
 import type { KvAnswer } from '../../service/ask.js';
 import { type AnswerTo, type Keyspace, placeholderFor, type RequestOfType } from '../../store/keyspace.js';
 import { isWrite, type KeyRequest } from '../../store/requests.js';
@@ -79,11 +79,11 @@ export type RequestSender = Pick<OrderedRequests, 'execute'>;
 
 /** Runs a direct command with any number of keys. With very many it runs in pieces, whose counts are summed. */
 export function runDirect(store: RequestSender, command: Command, args: readonly Buffer[]): Promise<Reply> {
-  const [, lastKey, wordsAKey] = command.keys;
-  if (lastKey !== -1 || args.length <= ITEMS_A_PIECE) return runRequests(store, command, args);
+  const [, lastKey, wordsPerKey] = command.keys;
+  if (lastKey !== -1 || args.length <= ITEMS_PER_PIECE) return runRequests(store, command, args);
   // The handler reports a key that lacks its value.
-  if (args.length % wordsAKey !== 0) return runRequests(store, command, args.slice(-1));
-  return inPieces(store, command, args, wordsAKey);
+  if (args.length % wordsPerKey !== 0) return runRequests(store, command, args.slice(-1));
+  return inPieces(store, command, args, wordsPerKey);
 }
 
 async function runRequests(store: RequestSender, command: Command, args: readonly Buffer[]): Promise<Reply> {
@@ -103,10 +103,10 @@ async function inPieces(
   store: RequestSender,
   command: Command,
   args: readonly Buffer[],
-  wordsAKey: number,
+  wordsPerKey: number,
 ): Promise<Reply> {
   const pace = new Pace();
-  const words = wordsAKey * LIMITS.maxRequestsPerRedisConnection;
+  const words = wordsPerKey * LIMITS.maxRequestsPerRedisConnection;
   let total: Reply = 0;
   for (let from = 0; from < args.length; from += words) {
     await pace.pause();
@@ -115,7 +115,7 @@ async function inPieces(
       total = typeof reply === 'number' && typeof total === 'number' ? total + reply : reply;
     } catch (error) {
       if (from === 0 || !command.flags.includes('write')) throw error;
-      throw partlyWritten((args.length - from) / wordsAKey, args.length / wordsAKey, asDcacheError(error));
+      throw partlyWritten((args.length - from) / wordsPerKey, args.length / wordsPerKey, asDcacheError(error));
     }
   }
   return total;

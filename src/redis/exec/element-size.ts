@@ -1,6 +1,6 @@
 /** Refuses a command that would add too large an element to a collection, before it does any work. */
 import { LIMITS } from '../../base/limits.js';
-import { ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
 import { LARGE_ELEMENTS_NOT_YET } from '../../compat/version-gate.js';
 import { type Command, CommandError, type CommandGroup } from './command.js';
 
@@ -16,12 +16,12 @@ export function checkElementSizes(
   allowsLarge: boolean,
 ): void {
   if (!COLLECTION_GROUPS.includes(group) || !flags.includes('denyoom')) return;
-  const most = allowsLarge ? LIMITS.maxElementBytes : LIMITS.maxTransactionBytes;
+  const max = allowsLarge ? LIMITS.maxElementBytes : LIMITS.maxTransactionBytes;
   let bytes = 0;
   for (const { length } of args) {
     bytes += length;
-    if (length <= most) continue;
-    const reason = allowsLarge ? `at most ${most} are allowed` : `and ${LARGE_ELEMENTS_NOT_YET}`;
+    if (length <= max) continue;
+    const reason = allowsLarge ? `at most ${max} are allowed` : `and ${LARGE_ELEMENTS_NOT_YET}`;
     throw new CommandError(`ERR an element has ${length} bytes, ${reason}; nothing was changed`);
   }
   if (bytes <= LIMITS.maxFieldBytes || name !== 'xadd') return;
@@ -34,9 +34,9 @@ export function checkElementSizes(
 export function* checkElementSizesPaced(command: Command, args: readonly Buffer[]): Paced<void> {
   if (!COLLECTION_GROUPS.includes(command.group)) return;
   // The arguments of XADD form one element.
-  if (args.length <= ITEMS_A_PIECE || command.name === 'xadd') return checkElementSizes(command, args, true);
-  for (let at = 0; at < args.length; at += ITEMS_A_PIECE) {
-    checkElementSizes(command, args.slice(at, at + ITEMS_A_PIECE), true);
+  if (args.length <= ITEMS_PER_PIECE || command.name === 'xadd') return checkElementSizes(command, args, true);
+  for (let at = 0; at < args.length; at += ITEMS_PER_PIECE) {
+    checkElementSizes(command, args.slice(at, at + ITEMS_PER_PIECE), true);
     yield;
   }
 }

@@ -27,7 +27,7 @@ import type { KeyLists } from '../scripts/key-lists.js';
 import type { OnWrite } from '../scripts/memory-claim.js';
 import { type ScriptScope, textOf } from '../scripts/program.js';
 import type { PublishedMessage } from '../scripts/published.js';
-import { arg, type Command, CommandError, hasArity, waysTogether } from './command.js';
+import { arg, type Command, CommandError, hasArity, sameSlotAdvice } from './command.js';
 import { databaseNumber, NOT_YET } from './database-number.js';
 import type { DeclaredKeys } from './declared-keys.js';
 import type { DeliveryQuota } from './delivery-quota.js';
@@ -276,11 +276,11 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
   }
 
   private countRead(bytes: number): void {
-    const most = LIMITS.maxScriptMemoryBytes;
+    const max = LIMITS.maxScriptMemoryBytes;
     this.readBytes += bytes;
     // The size of a single value has been checked by the overlay.
-    if (this.readBytes > Math.max(most, bytes))
-      throw new DcacheError('VALUE_TOO_LARGE', `the values have more than ${most} bytes`);
+    if (this.readBytes > Math.max(max, bytes))
+      throw new DcacheError('VALUE_TOO_LARGE', `the values have more than ${max} bytes`);
   }
 
   /**
@@ -386,5 +386,5 @@ function handledBytes(overlay: TransactionOverlay, request: KeyRequest, reply: K
 
 function elsewhere(name: string, isCluster: boolean): CommandError {
   const problem = `CROSSSLOT the script uses the key '${name}', which is not in the hash slot of its declared keys`;
-  return new CommandError(`${problem}: ${waysTogether(isCluster)}`);
+  return new CommandError(`${problem}: ${sameSlotAdvice(isCluster)}`);
 }

@@ -2,7 +2,7 @@
  * Defines a command as one function from a context and arguments to a reply. The same function serves a lone command,
  * EXEC and `redis.call` (docs/internals/architecture.md).
  */
-import { finished, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { finished, ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
 import type { Keyspace } from '../../store/keyspace.js';
 import { ALWAYS, type EventClass } from '../../store/requests.js';
 import type { StreamWriter } from '../../types/stream.js';
@@ -56,7 +56,7 @@ export function* mapRequests<Item, Made>(
   make: (item: Item) => Made,
 ): Paced<Made[]> {
   const made: Made[] = [];
-  for (const item of items) if (made.push(make(item)) % ITEMS_A_PIECE === 0 || context.isPauseDue === true) yield;
+  for (const item of items) if (made.push(make(item)) % ITEMS_PER_PIECE === 0 || context.isPauseDue === true) yield;
   return made;
 }
 

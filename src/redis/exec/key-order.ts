@@ -87,13 +87,13 @@ export class KeyOrder {
     if (this.gate.length > 0) this.openGate();
   }
 
-  /** Calls `begin` when nothing is in flight. Nothing else starts until `aloneOver` is called. */
+  /** Calls `begin` when nothing is in flight. Nothing else starts until `endBarrier` is called. */
   enterAsBarrier(begin: () => void): void {
     this.gate.push({ isAlone: true, begin });
     this.openGate();
   }
 
-  aloneOver(): void {
+  endBarrier(): void {
     this.isBarrier = false;
     this.openGate();
   }

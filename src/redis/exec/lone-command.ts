@@ -32,9 +32,9 @@ import { type Command, hasArity } from './command.js';
 import { type CommandContext, isPaced } from './handler.js';
 
 /** The limits of a small command. They keep it far below those of a transaction. */
-const MOST_BYTES = 128 * 1024;
-const MOST_ELEMENTS = 1_000;
-const MOST_CHANGES = 256;
+const MAX_BYTES = 128 * 1024;
+const MAX_ELEMENTS = 1_000;
+const MAX_CHANGES = 256;
 /** The overhead counted for a command and for each of its arguments. */
 const WORD_BYTES = 8;
 
@@ -81,13 +81,13 @@ function nameOf({ name }: Command): Buffer {
 export class LoneBatch implements Script {
   readonly commands: readonly LoneCommand[];
   /** The index of each command's key among those of the request. */
-  readonly places: readonly number[];
+  readonly indexes: readonly number[];
   readonly readsOnly: boolean;
   readonly bytes: number;
   private encoded: Uint8Array | undefined;
 
-  constructor(commands: readonly LoneCommand[], places: readonly number[]) {
-    this.places = places;
+  constructor(commands: readonly LoneCommand[], indexes: readonly number[]) {
+    this.indexes = indexes;
     this.commands = commands;
     this.readsOnly = commands.every(({ readsOnly }) => readsOnly);
     this.bytes = commands.reduce((sum, { bytes }) => sum + bytes, 0);
@@ -95,14 +95,19 @@ export class LoneBatch implements Script {
 
   get program(): Uint8Array {
     return (this.encoded ??= encodeBatch(
-      this.commands.map(({ program, readsOnly }, i) => ({ program, readsOnly, digest: '', places: [this.places[i]!] })),
+      this.commands.map(({ program, readsOnly }, i) => ({
+        program,
+        readsOnly,
+        digest: '',
+        indexes: [this.indexes[i]!],
+      })),
     ));
   }
 }
 
 /** Decodes a program that is a single unconditional command. Returns undefined for any other, and for a malformed one. */
 function loneCommandIn(table: ReadonlyMap<string, Command>, { program, readsOnly }: Script): LoneCommand | undefined {
-  if (!isCommandList(program) || program.length > MOST_BYTES) return undefined;
+  if (!isCommandList(program) || program.length > MAX_BYTES) return undefined;
   let list: ReturnType<typeof decodeProgram>;
   try {
     list = decodeProgram(program);
@@ -142,8 +147,8 @@ export function executeLone(
 ): LoneResult | undefined {
   const isLocal = script instanceof LoneCommand || script instanceof LoneBatch;
   const call = isLocal ? script : loneCommandIn(setting.table, script);
-  if (call === undefined || call.bytes > MOST_BYTES) return undefined;
-  if (call instanceof LoneBatch && call.places.some((place) => place > 0)) return undefined;
+  if (call === undefined || call.bytes > MAX_BYTES) return undefined;
+  if (call instanceof LoneBatch && call.indexes.some((index) => index > 0)) return undefined;
   const { features, watch } = setting;
   const hasTakers = features.reservations && watch !== undefined && watch.takersOf(key) > 0;
   if (hasTakers && mayHaveToWait(call, watch.reservedMs(key) !== undefined)) return undefined;
@@ -181,7 +186,7 @@ const NEEDS_OVERLAY = new Error('the command needs an overlay');
 
 const QUOTA: CommandContext['quota'] = {
   grant(wanted) {
-    if (wanted > MOST_ELEMENTS) throw NEEDS_OVERLAY;
+    if (wanted > MAX_ELEMENTS) throw NEEDS_OVERLAY;
     return wanted;
   },
 };
@@ -300,7 +305,7 @@ class LoneContext implements CommandContext, Keyspace, CollectionFields {
   set(name: string, value: Uint8Array | undefined): void {
     if (this.wasEmptied) throw NEEDS_OVERLAY;
     if (name === ROOT_FIELD) this.root = value ?? null;
-    else if ((this.changes ??= new Map()).set(name, value).size > MOST_CHANGES) throw NEEDS_OVERLAY;
+    else if ((this.changes ??= new Map()).set(name, value).size > MAX_CHANGES) throw NEEDS_OVERLAY;
     this.hasUnsaved = true;
     this.count(name.length + (value?.length ?? 0));
   }
@@ -333,6 +338,6 @@ class LoneContext implements CommandContext, Keyspace, CollectionFields {
 
   private count(bytes: number): void {
     this.bytes += bytes;
-    if (this.bytes > MOST_BYTES) throw NEEDS_OVERLAY;
+    if (this.bytes > MAX_BYTES) throw NEEDS_OVERLAY;
   }
 }

@@ -1,6 +1,6 @@
 /** Runs MGET, MSET, DEL and the like atomically. Across hash slots at the Redis Cluster port, each key gets a request of its own. */
 import { LIMITS } from '../../base/limits.js';
-import { finished, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { finished, ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
 import type { Ask } from '../../service/ask.js';
 import { countFallback } from '../fallback/index.js';
 import type { Reply } from '../resp/replies.js';
@@ -19,8 +19,8 @@ import { exceeds } from './unit-size.js';
 import { routingKeys } from './unstorable-keys.js';
 
 /** Returns whether a direct command names several keys. */
-export function isMultiKey({ keys: [, lastKey, wordsAKey] }: Command, args: readonly Buffer[]): boolean {
-  return lastKey === -1 && args.length > wordsAKey;
+export function isMultiKey({ keys: [, lastKey, wordsPerKey] }: Command, args: readonly Buffer[]): boolean {
+  return lastKey === -1 && args.length > wordsPerKey;
 }
 
 /** @param keyByKey Runs the command without a transaction. */
@@ -93,7 +93,7 @@ const [ARRAY, BULK, MINUS, ZERO, LF] = [0x2a, 0x24, 0x2d, 0x30, 0x0a];
 function* countStrings(array: Uint8Array): Paced<number> {
   let count = 0;
   for (let at = array.indexOf(LF) + 1, items = 1; at > 0 && at < array.length; items++) {
-    if (items % ITEMS_A_PIECE === 0) yield;
+    if (items % ITEMS_PER_PIECE === 0) yield;
     let next = array.indexOf(LF, at) + 1;
     if (array[at] === BULK && array[at + 1] !== MINUS) {
       let length = 0;

@@ -244,7 +244,7 @@ export class OrderedRequests {
     return new Promise((resolve, reject) => {
       this.keyOrder.enterAsBarrier(() => {
         work(this.askImmediately)
-          .finally(() => this.keyOrder.aloneOver())
+          .finally(() => this.keyOrder.endBarrier())
           .then(resolve, reject);
       });
     });

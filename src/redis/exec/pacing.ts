@@ -2,7 +2,7 @@
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import type { Paced } from '../../base/paced.js';
 
-const TURN_MS = 4;
+const SLICE_MS = 4;
 
 /** Time-slices one task that spans many event-loop iterations. */
 export class Pace {
@@ -10,7 +10,7 @@ export class Pace {
 
   /** Yields to the event loop if the task has run for a few milliseconds. */
   async pause(): Promise<void> {
-    if (performance.now() - this.sinceMs < TURN_MS) return;
+    if (performance.now() - this.sinceMs < SLICE_MS) return;
     await nextIteration();
     this.sinceMs = performance.now();
   }
@@ -30,7 +30,7 @@ let lastTurn: Promise<void> = Promise.resolve();
  */
 export async function inSharedSlices<Result>(work: Paced<Result>): Promise<Result> {
   for (;;) {
-    const endMs = performance.now() + TURN_MS;
+    const endMs = performance.now() + SLICE_MS;
     do {
       const next = work.next();
       if (next.done === true) return next.value;

@@ -3,7 +3,7 @@
  * node that owns its keys. One that has to wait for an earlier command joins a batch (command-call.ts).
  */
 import { DcacheError } from '../../base/errors.js';
-import { ITEMS_A_PIECE } from '../../base/paced.js';
+import { ITEMS_PER_PIECE } from '../../base/paced.js';
 import { isStorableKey } from '../../store/request-checks.js';
 import { requestBytes } from '../../store/request-sizes.js';
 import { describing, isWrite } from '../../store/requests.js';
@@ -42,7 +42,7 @@ export function startCommand(
   caller: CommandCaller,
 ): Reply | Promise<Reply> | undefined {
   const { requests } = client;
-  if (command.run !== undefined || args.length > ITEMS_A_PIECE || client.node.stagesEverything)
+  if (command.run !== undefined || args.length > ITEMS_PER_PIECE || client.node.stagesEverything)
     return runCommand(client, command, args);
   if (command.isDirect === true) {
     if (isMultiKey(command, args)) return runMultiKey(client, command, args);
@@ -100,7 +100,7 @@ export function runCommand(client: RedisClient, command: Command, args: readonly
 
 /** Returns whether a direct command is so large that it must keep its position in the ordering if it is refused. */
 function hasManyFields(command: Command, args: readonly Buffer[]): boolean {
-  return isOnFields(command) && (args.length > ITEMS_A_PIECE || exceeds(args, SMALL_WRITE_BYTES));
+  return isOnFields(command) && (args.length > ITEMS_PER_PIECE || exceeds(args, SMALL_WRITE_BYTES));
 }
 
 /**

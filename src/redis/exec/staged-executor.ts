@@ -3,7 +3,7 @@
  * arguments runs in chunks on the overlay, where no other request sees the states between them.
  */
 import { DcacheError } from '../../base/errors.js';
-import { finished, forEachPaced, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { finished, forEachPaced, ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
 import { mayUseKey } from '../../cluster/users/users.js';
 import { nameOf } from '../../store/databases.js';
 import { isStorableKey } from '../../store/request-checks.js';
@@ -44,7 +44,7 @@ export class StagedExecutor extends Executor {
     for (const key of keys) {
       const isAllowed = isStorableKey(key) && (scope === undefined ? declared.has(key) : mayUseKey(scope, nameOf(key)));
       if (isAllowed && remote.prefetch(key)) isWaiting = true;
-      if (++count % ITEMS_A_PIECE === 0) yield;
+      if (++count % ITEMS_PER_PIECE === 0) yield;
     }
     if (isWaiting) yield;
   }
@@ -59,7 +59,7 @@ export class StagedExecutor extends Executor {
       }
       const args = inDatabase(this.deps.scope?.database ?? 0, command, words.slice(1));
       yield* checkElementSizesPaced(command, args);
-      const keys = args.length > ITEMS_A_PIECE ? yield* keysAmongPaced(command, args) : keysAmong(command, args);
+      const keys = args.length > ITEMS_PER_PIECE ? yield* keysAmongPaced(command, args) : keysAmong(command, args);
       yield* this.prefetch(command.keysOf?.(args) ?? keys);
       this.enter(command);
       // A command that is refused for one of its keys must not have written to another.
@@ -96,7 +96,7 @@ export class StagedExecutor extends Executor {
     const { start, width, check } = chunking;
     for (let at = start, count = 1; check !== undefined && at < args.length; at += width, count++) {
       check(args, at);
-      if (count % ITEMS_A_PIECE === 0) yield;
+      if (count % ITEMS_PER_PIECE === 0) yield;
     }
     const eventCount = events.length;
     const replies: Reply[] = [];

@@ -4,7 +4,7 @@
  */
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { forEachPaced, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { forEachPaced, ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
 import type { Ask } from '../../service/ask.js';
 import { checkKey } from '../../store/request-checks.js';
 import { asStagedProgram } from '../../store/staged/staged-program.js';
@@ -61,7 +61,7 @@ function* checkAndEncode(
     // The first word is the name of the command.
     for (let i = 1; i < words.length; i++) {
       bytes += words[i]?.length ?? 0;
-      if (++count % ITEMS_A_PIECE === 0) yield;
+      if (++count % ITEMS_PER_PIECE === 0) yield;
     }
   }
   const refusal = limitRefusal(keys.length, bytes);

@@ -63,7 +63,7 @@ async function wholeOrSplit(call: Call, ask: Ask, elements: RepeatedElements): P
   const { client, command, args } = call;
   if (!isSplittable(command, args)) return whole(call, ask);
   const { largeElements } = client.node.service.features;
-  const longest = largeElements ? args.reduce((most, { length }) => Math.max(most, length), 0) : 0;
+  const longest = largeElements ? args.reduce((max, { length }) => Math.max(max, length), 0) : 0;
   // A step that is too large is halved instead of time-sliced, unless it is a single element.
   const tryStep = (some: readonly Buffer[]): Promise<Reply | undefined> =>
     tryAtomically(withArguments(call, some), ask, !isSplittable(command, some));

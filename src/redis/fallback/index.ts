@@ -12,7 +12,7 @@ export { retryAtFullStore, retryCommandAtFullStore } from './full-store.js';
 export { isAtomicWithoutStaging, runAsPipeline, tryBulkLoad } from './pipeline.js';
 export { askCommands, askWithRetries, possibleRetries, type Retries } from './program-retries.js';
 export { putCollection } from './put-collection.js';
-export { A_STEP, type Removal, removingCommand } from './removal-in-steps.js';
+export { ITEMS_PER_STEP, type Removal, removingCommand } from './removal-in-steps.js';
 export { scatterGather } from './scatter-gather.js';
 export { retriesFor } from './transaction-retries.js';
 export { type KeyTransfer, swapInSteps, transferInSteps, type TransferOutcome } from './transfer-in-steps.js';

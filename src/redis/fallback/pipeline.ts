@@ -77,8 +77,8 @@ export async function runAsPipeline(client: RedisClient, queued: readonly Queued
   try {
     for (let from = 0; from < queued.length;) {
       let end = from + 1;
-      const most = from + LIMITS.maxRequestsPerRedisConnection;
-      if (!isBarrier(queued[from])) while (end < most && !isBarrier(queued[end])) end++;
+      const max = from + LIMITS.maxRequestsPerRedisConnection;
+      if (!isBarrier(queued[from])) while (end < max && !isBarrier(queued[end])) end++;
       await pace.pause();
       const together = await forEachKey(queued.slice(from, end), run, releaseRedisReply);
       for (const reply of together) replies.push(reply);

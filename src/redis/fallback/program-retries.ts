@@ -100,11 +100,11 @@ function carriesLargeElement(keys: readonly Uint8Array[], script: Script): boole
   const request = requestFor(keys, script);
   const bytes = requestBytes(request);
   if (bytes <= LIMITS.maxTransactionBytes || isLongScript(request)) return false;
-  const most = atomicLimit(longestArgumentIn(script.program));
-  if (bytes <= most) return true;
+  const max = atomicLimit(longestArgumentIn(script.program));
+  if (bytes <= max) return true;
   throw new DcacheError(
     'VALUE_TOO_LARGE',
-    `the arguments have ${bytes} bytes, at most ${most} are allowed; nothing was changed`,
+    `the arguments have ${bytes} bytes, at most ${max} are allowed; nothing was changed`,
   );
 }
 
@@ -130,9 +130,9 @@ export async function askCommands(
   script: Script,
   retries: Retries = NO_RETRIES,
 ): Promise<{ readonly replies: CommandReplies; readonly limit: number }> {
-  const most = LIMITS.maxTransactionRequests;
-  const named = keys.length <= most ? keys : [...new Map(keys.map((key) => [toLatin1(key), key])).values()];
-  if (named.length > most) return { replies: 'tooLarge', limit: Infinity };
+  const max = LIMITS.maxTransactionRequests;
+  const named = keys.length <= max ? keys : [...new Map(keys.map((key) => [toLatin1(key), key])).values()];
+  if (named.length > max) return { replies: 'tooLarge', limit: Infinity };
   try {
     const { encodedReply, limit } = await askWithRetries(ask, named, script, retries);
     return { replies: decodeReplies(encodedReply), limit };

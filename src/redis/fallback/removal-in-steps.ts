@@ -15,7 +15,7 @@ import type { RedisClient } from '../server/redis-client.js';
 import { askWithRetries } from './program-retries.js';
 
 /** The number of elements per step. Each may be on a page of its own. */
-export const A_STEP = 250;
+export const ITEMS_PER_STEP = 250;
 
 export interface Removal {
   /**
@@ -64,6 +64,6 @@ async function removeInSteps(
     // Another client has replaced the key with another type.
     if (count === undefined) return { type: 'written', bytes };
     removed += Number(count);
-    if (Number(count) < A_STEP) return reply?.(args, removed) ?? removed;
+    if (Number(count) < ITEMS_PER_STEP) return reply?.(args, removed) ?? removed;
   }
 }

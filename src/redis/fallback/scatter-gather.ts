@@ -238,9 +238,9 @@ class GatheredKeyspace implements Keyspace {
     if (answer.type !== 'pinned' || request.type !== 'get' || request.hash !== undefined) return answer;
     const value = await this.pace.through(joined(answer.value));
     this.largeStringBytes += value.length;
-    const most = LIMITS.maxRedisValuesReplyBytes;
-    if (this.largeStringBytes > most)
-      throw new CommandError(`ERR the strings exceed ${most} bytes; use fewer keys at a time`);
+    const max = LIMITS.maxRedisValuesReplyBytes;
+    if (this.largeStringBytes > max)
+      throw new CommandError(`ERR the strings exceed ${max} bytes; use fewer keys at a time`);
     return { type: 'get', value, version: answer.version };
   }
 

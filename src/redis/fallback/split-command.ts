@@ -6,7 +6,7 @@
 import { toLatin1 } from '../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
 import { arg, type Command, CommandError, type RepeatedElements } from '../exec/command.js';
 import { Pace } from '../exec/pacing.js';
 import { isWritten, type Reply } from '../resp/replies.js';
@@ -16,7 +16,7 @@ const STEP_ELEMENTS = 1_000;
 const STEP_BYTES = LIMITS.maxTransactionBytes / 4;
 /** After this many successful steps, a step size that had to be halved doubles again. */
 const STEPS_BEFORE_GROWTH = 16;
-/** The room that a step needs beside its element, for the pages around it. */
+/** The space that a step needs beside its element, for the pages around it. */
 const OVERHEAD_BYTES = 16 * 1024;
 
 /** Runs the command atomically with other arguments. Returns undefined, without any effect, if they are too much. */
@@ -85,16 +85,16 @@ function* checkAll(
   allowsLarge: boolean,
 ): Paced<void> {
   const { width, check, copies = 1 } = elements;
-  const most = allowsLarge
+  const max = allowsLarge
     ? LIMITS.maxFieldBytes - OVERHEAD_BYTES
     : Math.floor((LIMITS.maxTransactionBytes - OVERHEAD_BYTES - 3 * arg(args, 0).length) / copies);
   for (let at = start, count = 1; at < args.length; at += width, count++) {
     check?.(args, at);
     const bytes = elementBytes(args, at, width);
-    if (bytes > most) {
-      throw new CommandError(`ERR an element has ${bytes} bytes, at most ${most} are allowed; nothing was changed`);
+    if (bytes > max) {
+      throw new CommandError(`ERR an element has ${bytes} bytes, at most ${max} are allowed; nothing was changed`);
     }
-    if (count % ITEMS_A_PIECE === 0) yield;
+    if (count % ITEMS_PER_PIECE === 0) yield;
   }
 }
 

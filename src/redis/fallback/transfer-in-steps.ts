@@ -28,7 +28,7 @@ export type TransferOutcome = 'done' | 'occupied' | 'missing';
 
 /** The maximum number of attempts for a value that other clients keep changing. */
 const MAX_TRIES = 1_000;
-const BYTES_A_TRY = 16 * 1024;
+const BYTES_PER_TRY = 16 * 1024;
 
 /**
  * Copies the value, and then deletes the source.
@@ -49,7 +49,7 @@ export async function transferInSteps(
     const { version, expiresAtMs, valueBytes, fieldCount } = source;
     const of = fieldCount === undefined ? undefined : (source.of ?? 'hash');
     // Each attempt on a large value is slow.
-    if (of !== undefined) tries += Math.floor(valueBytes / BYTES_A_TRY);
+    if (of !== undefined) tries += Math.floor(valueBytes / BYTES_PER_TRY);
     const found =
       of !== undefined && valueBytes > LIMITS.maxValueBytes
         ? await readInPages(ask, from, of)

@@ -94,7 +94,7 @@ const stats: Subcommand = ({ node }) => {
   return map({ running_script: null, engines: map({ LUA: map(counts) }) });
 };
 
-const SUBCOMMANDS = new Map<string, readonly [leastArgs: number, mostArgs: number, Subcommand]>([
+const SUBCOMMANDS = new Map<string, readonly [minArgs: number, maxArgs: number, Subcommand]>([
   ['load', [1, Infinity, load]],
   [
     'delete',
@@ -128,8 +128,8 @@ export const FUNCTION_COMMAND: Command = {
   isBarrier: true,
   async run(client, args) {
     await client.node.functions.parsing();
-    const [least = 0, most = 0, run] = SUBCOMMANDS.get(word(args, 0)) ?? [];
-    if (run !== undefined && args.length > least && args.length <= most + 1) return run(client, args.slice(1));
+    const [min = 0, max = 0, run] = SUBCOMMANDS.get(word(args, 0)) ?? [];
+    if (run !== undefined && args.length > min && args.length <= max + 1) return run(client, args.slice(1));
     const problem = run === undefined ? '' : ' or wrong number of arguments for';
     throw new CommandError(`ERR unknown subcommand${problem} '${arg(args, 0).toString()}'. Try FUNCTION HELP.`);
   },

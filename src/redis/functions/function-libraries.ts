@@ -26,7 +26,7 @@ import { INVALID_NAME, NAME, registerFunctions } from './registration.js';
 /** The top level also runs at every call, within the budget of that call. */
 const LOAD_BOUNDS = { steps: LIMITS.maxScriptSteps / 2, bytes: LIMITS.maxScriptMemoryBytes / 2 };
 /** Every node loads all libraries, so their total cost is limited too. */
-const MOST_TOTAL_STEPS = 4 * LIMITS.maxScriptSteps;
+const MAX_TOTAL_STEPS = 4 * LIMITS.maxScriptSteps;
 const INTERPRETER_STEPS = 4_000;
 
 export class FunctionLibraries implements Libraries {
@@ -115,7 +115,7 @@ function* parseAll(codes: readonly string[], maxBytes: number): Paced<readonly L
 }
 
 function checkTotalSteps(libraries: readonly Library[]): void {
-  if (libraries.reduce((sum, { loadSteps }) => sum + loadSteps, 0) > MOST_TOTAL_STEPS)
+  if (libraries.reduce((sum, { loadSteps }) => sum + loadSteps, 0) > MAX_TOTAL_STEPS)
     throw new CommandError(
       'ERR the libraries together take too long to load; delete some, or shorten their top-level code',
     );

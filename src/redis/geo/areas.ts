@@ -8,7 +8,7 @@ import {
   MAX_LONGITUDE,
   metersBetween,
   type Point,
-  RADIANS_A_DEGREE,
+  RADIANS_PER_DEGREE,
 } from './geohash.js';
 
 export interface Area {
@@ -24,13 +24,13 @@ const HALF_EQUATOR_METERS = 20037726.37;
 /** Widens an area against rounding errors. */
 const MARGIN_DEGREES = 1e-9;
 
-const degreesOf = (meters: number): number => meters / EARTH_RADIUS_METERS / RADIANS_A_DEGREE;
+const degreesOf = (meters: number): number => meters / EARTH_RADIUS_METERS / RADIANS_PER_DEGREE;
 
 /** Returns the largest difference in longitude within a circle, which is 180 if it contains a pole. */
 function longitudeReach(radiusDegrees: number, latitude: number): number {
   if (radiusDegrees + Math.abs(latitude) >= 90) return MAX_LONGITUDE;
-  const sine = Math.sin(radiusDegrees * RADIANS_A_DEGREE) / Math.cos(latitude * RADIANS_A_DEGREE);
-  return Math.asin(Math.min(1, sine)) / RADIANS_A_DEGREE;
+  const sine = Math.sin(radiusDegrees * RADIANS_PER_DEGREE) / Math.cos(latitude * RADIANS_PER_DEGREE);
+  return Math.asin(Math.min(1, sine)) / RADIANS_PER_DEGREE;
 }
 
 export function circle(center: Point, radiusMeters: number): Area {
@@ -63,17 +63,17 @@ export function box(center: Point, widthMeters: number, heightMeters: number): A
 export function polygon(vertices: readonly Point[]): Area {
   let [x, y, z] = [0, 0, 0];
   for (const vertex of vertices) {
-    const [longitude, latitude] = [vertex.longitude * RADIANS_A_DEGREE, vertex.latitude * RADIANS_A_DEGREE];
+    const [longitude, latitude] = [vertex.longitude * RADIANS_PER_DEGREE, vertex.latitude * RADIANS_PER_DEGREE];
     x += Math.cos(latitude) * Math.cos(longitude);
     y += Math.cos(latitude) * Math.sin(longitude);
     z += Math.sin(latitude);
   }
   const center = {
-    longitude: Math.atan2(y, x) / RADIANS_A_DEGREE,
-    latitude: Math.atan2(z, Math.hypot(x, y)) / RADIANS_A_DEGREE,
+    longitude: Math.atan2(y, x) / RADIANS_PER_DEGREE,
+    latitude: Math.atan2(z, Math.hypot(x, y)) / RADIANS_PER_DEGREE,
   };
   const largest = (measure: (vertex: Point) => number): number =>
-    vertices.reduce((most, vertex) => Math.max(most, Math.abs(measure(vertex))), 0);
+    vertices.reduce((max, vertex) => Math.max(max, Math.abs(measure(vertex))), 0);
   return {
     center,
     reach: {

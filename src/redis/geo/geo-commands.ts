@@ -1,5 +1,5 @@
 /** Implements the geospatial commands, on sorted sets whose scores are positions (geohash.ts). */
-import { ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
 import type { Keyspace } from '../../store/keyspace.js';
 import { readScores, type ScoredMember } from '../../types/sorted-set.js';
 import { fieldValues } from '../collections/field-reads.js';
@@ -27,7 +27,7 @@ function* add(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const members: ScoredMember[] = [];
   for (let at = start; at < args.length; at += 3) {
     members.push({ score: scoreOf(pointAt(args, at)), member: arg(args, at + 2) });
-    if (members.length % ITEMS_A_PIECE === 0) yield;
+    if (members.length % ITEMS_PER_PIECE === 0) yield;
   }
   return yield* addAll(context, arg(args, 0), members, options);
 }

@@ -1,5 +1,5 @@
 /** Implements GEOSEARCH, GEORADIUS and their variants, which differ only in their syntax. */
-import { ITEMS_A_PIECE, mapPaced, type Paced, sortPaced } from '../../base/paced.js';
+import { ITEMS_PER_PIECE, mapPaced, type Paced, sortPaced } from '../../base/paced.js';
 import { inOrder, type ScoredMember, SortedSet } from '../../types/sorted-set.js';
 import { store } from '../collections/sorted-set-range-commands.js';
 import { arg, type Command, CommandError, integer, NO_KEYS, syntaxError, word } from '../exec/command.js';
@@ -16,7 +16,7 @@ export interface SearchForm {
 }
 
 /** The members read at a time, which bounds the wasted work of a search with ANY. */
-const MEMBERS_A_READ = 250;
+const MEMBERS_PER_READ = 250;
 /** Testing a member takes about as long as this many bytes of other commands, plus one for each vertex. */
 const MEMBER_BYTES = 32;
 const DETAILS: readonly string[] = ['withdist', 'withhash', 'withcoord'];
@@ -148,12 +148,12 @@ function* membersWithin(context: CommandContext, set: SortedSet, query: Query): 
   const cost = MEMBER_BYTES + query.vertices;
   let sincePause = 0;
   for (const [min, end] of rangesCovering(area)) {
-    const to = set.placeOfScore(end, false);
-    for (let from = set.placeOfScore(min, false); from < to; from += MEMBERS_A_READ) {
-      const members = yield* set.slice(from, Math.min(to, from + MEMBERS_A_READ));
+    const to = set.rankOfScore(end, false);
+    for (let from = set.rankOfScore(min, false); from < to; from += MEMBERS_PER_READ) {
+      const members = yield* set.slice(from, Math.min(to, from + MEMBERS_PER_READ));
       context.charge?.(members.length * cost);
       for (const { member, score } of members) {
-        for (sincePause += cost; sincePause >= ITEMS_A_PIECE * MEMBER_BYTES; sincePause = 0) yield;
+        for (sincePause += cost; sincePause >= ITEMS_PER_PIECE * MEMBER_BYTES; sincePause = 0) yield;
         const point = pointOf(score);
         if (!area.contains(point)) continue;
         found.push({ member, score, distance: metersBetween(area.center, point) / unitMeters });

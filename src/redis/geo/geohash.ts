@@ -16,7 +16,7 @@ export const MAX_LATITUDE = 85.05112878;
 export const EARTH_RADIUS_METERS = 6372797.560856;
 /** A grid of level n has 2^n columns and rows. */
 export const FINEST_LEVEL = 26;
-export const RADIANS_A_DEGREE = Math.PI / 180;
+export const RADIANS_PER_DEGREE = Math.PI / 180;
 
 const BASE_32 = '0123456789bcdefghjkmnpqrstuvwxyz';
 
@@ -66,8 +66,8 @@ export function geohashOf(point: Point): string {
 
 /** Returns the great-circle distance, by the haversine formula. */
 export function metersBetween(a: Point, b: Point): number {
-  const [from, to] = [a.latitude * RADIANS_A_DEGREE, b.latitude * RADIANS_A_DEGREE];
-  const east = Math.sin((b.longitude * RADIANS_A_DEGREE - a.longitude * RADIANS_A_DEGREE) / 2);
+  const [from, to] = [a.latitude * RADIANS_PER_DEGREE, b.latitude * RADIANS_PER_DEGREE];
+  const east = Math.sin((b.longitude * RADIANS_PER_DEGREE - a.longitude * RADIANS_PER_DEGREE) / 2);
   if (east === 0) return EARTH_RADIUS_METERS * Math.abs(to - from);
   const north = Math.sin((to - from) / 2);
   const haversine = north * north + Math.cos(from) * Math.cos(to) * east * east;

@@ -20,7 +20,7 @@ export function parseDouble(text: string): number | undefined {
 /** Integers below this are written in plain notation. */
 const LARGEST_PLAIN = 2 ** 52;
 /** The most zeros that are written before switching to an exponent. */
-const MOST_ZEROS = 7;
+const MAX_ZEROS = 7;
 
 /**
  * Returns the shortest text that parses to the same number. It switches to an exponent at other thresholds than
@@ -35,8 +35,8 @@ export function doubleText(value: number): string {
   const sign = value < 0 ? '-' : '';
   /** The number of zeros after the digits or, if negative, the number of digits after the decimal point. */
   const zeros = power - digits.length + 1;
-  if (zeros >= 0 && power < digits.length + MOST_ZEROS) return sign + digits + '0'.repeat(zeros);
-  if (zeros < 0 && (zeros > -MOST_ZEROS || Math.abs(power) < 4)) {
+  if (zeros >= 0 && power < digits.length + MAX_ZEROS) return sign + digits + '0'.repeat(zeros);
+  if (zeros < 0 && (zeros > -MAX_ZEROS || Math.abs(power) < 4)) {
     const whole = power < 0 ? '0' : digits.slice(0, power + 1);
     const fraction = power < 0 ? '0'.repeat(-power - 1) + digits : digits.slice(power + 1);
     return `${sign}${whole}.${fraction}`;

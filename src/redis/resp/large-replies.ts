@@ -2,12 +2,12 @@
  * Encodes lists of very many strings directly in wire format, one piece per event-loop iteration. A small object for
  * each of a million strings would take ten times as long and block other clients.
  */
-import { finished, forEachPaced, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { finished, forEachPaced, ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
 import { FieldCursor } from '../../store/hashes/fields.js';
 import type { PinnedValue } from '../../store/requests.js';
 import {
   isList,
-  MOST_FRAMING_BYTES,
+  MAX_FRAMING_BYTES,
   type Pieces,
   type Protocol,
   type Reply,
@@ -26,8 +26,8 @@ const LARGE_BYTES = 256 * 1024;
 const FIRST_BLOCK_BYTES = 4 * 1024;
 const LARGEST_BLOCK_BYTES = 1024 * 1024;
 /** The size of a piece: a few milliseconds of work, even before the code is JIT-compiled. */
-const STRINGS_A_PIECE = 10_000;
-const COPIED_BYTES_A_PIECE = 4 * 1024 * 1024;
+const STRINGS_PER_PIECE = 10_000;
+const COPIED_BYTES_PER_PIECE = 4 * 1024 * 1024;
 
 /**
  * Builds a list of strings of unknown length. Each is encoded as it arrives, because millions of small objects would
@@ -40,11 +40,11 @@ export class StringList {
   private count = 0;
 
   add(string: Uint8Array): void {
-    const most = string.length + MOST_FRAMING_BYTES;
-    if (this.at + most > this.block.length) {
+    const max = string.length + MAX_FRAMING_BYTES;
+    if (this.at + max > this.block.length) {
       this.parts.push(this.block.subarray(0, this.at));
       const next = Math.min(Math.max(FIRST_BLOCK_BYTES, 4 * this.block.length), LARGEST_BLOCK_BYTES);
-      this.block = Buffer.allocUnsafeSlow(Math.max(next, most));
+      this.block = Buffer.allocUnsafeSlow(Math.max(next, max));
       this.at = 0;
     }
     this.at = writeBulkAt(this.block, this.at, string);
@@ -88,12 +88,12 @@ export function* joined(value: PinnedValue): Paced<Uint8Array> {
   let at = 0;
   let copiedBytes = 0;
   for (const part of value.parts) {
-    for (let from = 0; from < part.length; from += COPIED_BYTES_A_PIECE) {
-      const piece = part.length > COPIED_BYTES_A_PIECE ? part.subarray(from, from + COPIED_BYTES_A_PIECE) : part;
+    for (let from = 0; from < part.length; from += COPIED_BYTES_PER_PIECE) {
+      const piece = part.length > COPIED_BYTES_PER_PIECE ? part.subarray(from, from + COPIED_BYTES_PER_PIECE) : part;
       whole.set(piece, at);
       at += piece.length;
       copiedBytes += piece.length;
-      if (copiedBytes < COPIED_BYTES_A_PIECE) continue;
+      if (copiedBytes < COPIED_BYTES_PER_PIECE) continue;
       copiedBytes = 0;
       yield;
     }
@@ -117,9 +117,9 @@ function* partOf(fields: Uint8Array, part: FieldPart): Pieces {
     const { start } = cursor;
     let inPiece = 0;
     do inPiece++;
-    while ((more = cursor.next()) && inPiece < STRINGS_A_PIECE && cursor.end - start < COPIED_BYTES_A_PIECE);
+    while ((more = cursor.next()) && inPiece < STRINGS_PER_PIECE && cursor.end - start < COPIED_BYTES_PER_PIECE);
     const end = more ? cursor.start : fields.length;
-    const block = Buffer.allocUnsafeSlow(end - start + 2 * inPiece * MOST_FRAMING_BYTES);
+    const block = Buffer.allocUnsafeSlow(end - start + 2 * inPiece * MAX_FRAMING_BYTES);
     const piece = new FieldCursor(fields.subarray(start, end));
     let at = 0;
     while (piece.next()) {
@@ -134,7 +134,7 @@ function* partOf(fields: Uint8Array, part: FieldPart): Pieces {
 }
 
 export function isLongList(reply: Reply): boolean {
-  return isList(reply) && reply.length > ITEMS_A_PIECE;
+  return isList(reply) && reply.length > ITEMS_PER_PIECE;
 }
 
 /** Encodes a list of very many items in wire format. Any other reply is returned unchanged. */
@@ -142,10 +142,10 @@ export function* writtenInPieces(reply: Reply, protocol: Protocol): Paced<Reply>
   const isOther = typeof reply !== 'object' || reply === null || reply instanceof Uint8Array;
   if (isOther) return reply;
   if (isList(reply)) return isLongList(reply) ? yield* itemsBehind(`*${reply.length}`, reply, protocol) : reply;
-  if (reply.type === 'set' && reply.items.length > ITEMS_A_PIECE) {
+  if (reply.type === 'set' && reply.items.length > ITEMS_PER_PIECE) {
     return yield* itemsBehind(`${protocol === 3 ? '~' : '*'}${reply.items.length}`, reply.items, protocol);
   }
-  if (reply.type !== 'pairs' || reply.entries.length <= ITEMS_A_PIECE) return reply;
+  if (reply.type !== 'pairs' || reply.entries.length <= ITEMS_PER_PIECE) return reply;
   const { entries } = reply;
   return yield* itemsBehind(`*${(protocol === 3 ? 1 : 2) * entries.length}`, entries, protocol, protocol === 2);
 }

@@ -1,6 +1,6 @@
 /** Encodes replies of any size into one array, with a pause after every few milliseconds of work. */
 import { ByteWriter } from '../../base/byte-writer.js';
-import { ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
 import { joined } from './large-replies.js';
 import { isLarge, isList, type Protocol, type Reply, writtenReply } from './replies.js';
 
@@ -8,7 +8,7 @@ import { isLarge, isList, type Protocol, type Reply, writtenReply } from './repl
 const BLOCK_BYTES = 64 * 1024;
 /** Copying this many bytes counts as one item. */
 const ITEM_BYTES = 256;
-const TEXT_PIECE_BYTES = ITEMS_A_PIECE * ITEM_BYTES;
+const TEXT_PIECE_BYTES = ITEMS_PER_PIECE * ITEM_BYTES;
 
 export class PacedOutput {
   private readonly checkSize: (bytes: number) => void;
@@ -46,7 +46,7 @@ export class PacedOutput {
     this.checkSize(this.length + text.length);
     for (let at = 0; at < text.length; at += TEXT_PIECE_BYTES) {
       this.text(text.slice(at, at + TEXT_PIECE_BYTES));
-      if (text.length > ITEMS_A_PIECE) yield;
+      if (text.length > ITEMS_PER_PIECE) yield;
     }
   }
 
@@ -76,7 +76,7 @@ export class PacedOutput {
 
   /** Returns whether the caller must pause now. */
   takePause(): boolean {
-    if (this.items < ITEMS_A_PIECE) return false;
+    if (this.items < ITEMS_PER_PIECE) return false;
     this.items = 0;
     return true;
   }

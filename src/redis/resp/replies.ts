@@ -207,7 +207,7 @@ class BlockSink implements ReplySink {
   }
 
   bulk(bytes: Uint8Array, from = 0, to = bytes.length): void {
-    this.reserve(to - from + MOST_FRAMING_BYTES);
+    this.reserve(to - from + MAX_FRAMING_BYTES);
     this.at = writeBulkAt(this.block, this.at, bytes, from, to);
   }
 
@@ -256,7 +256,7 @@ class BlockSink implements ReplySink {
 
   private reserve(bytes: number): void {
     if (this.at + bytes <= this.block.length) return;
-    this.moveTo(Math.max(SHARED_BLOCK_BYTES, 2 * (this.at - this.from) + bytes + MOST_FRAMING_BYTES));
+    this.moveTo(Math.max(SHARED_BLOCK_BYTES, 2 * (this.at - this.from) + bytes + MAX_FRAMING_BYTES));
   }
 
   private moveTo(blockBytes: number): void {
@@ -284,7 +284,7 @@ export function isWritten(reply: Reply): reply is Extract<Reply, { readonly type
 }
 
 /** The maximum framing overhead of a bulk string. */
-export const MOST_FRAMING_BYTES = 16;
+export const MAX_FRAMING_BYTES = 16;
 const [DOLLAR, ZERO, CR, LF] = [0x24, 0x30, 0x0d, 0x0a];
 /** Up to this length, copying byte by byte is faster than a call to `set`. */
 const BYTEWISE_BYTES = 12;
@@ -398,7 +398,7 @@ export class ReplyBuffer implements ReplySink {
 
   bulk(bytes: Uint8Array, from = 0, to = bytes.length): void {
     if (to - from > COPIED_BYTES) return writeLine(this, `$${to - from}\r\n`, bytes.subarray(from, to));
-    this.reserve(to - from + MOST_FRAMING_BYTES);
+    this.reserve(to - from + MAX_FRAMING_BYTES);
     const end = writeBulkAt(this.block, this.at, bytes, from, to);
     this.totalBytes += end - this.at;
     this.at = end;

@@ -33,7 +33,7 @@ const MAX_ANNOUNCED_BYTES = 512 * 1024 * 1024;
  * This much of a large argument must arrive before memory is reserved for the rest. The reservation is not resident
  * until it is written to.
  */
-const EARNEST_BYTES = 1024 * 1024;
+const PREALLOCATION_BYTES = 1024 * 1024;
 /** The memory overhead of an argument, in addition to its bytes. */
 const ARGUMENT_BYTES = 100;
 /** The longest name that is kept for a discarded request. */
@@ -200,7 +200,7 @@ export class RequestParser {
       return;
     }
     this.pieces.push(piece);
-    if (this.pieceBytes < EARNEST_BYTES) return;
+    if (this.pieceBytes < PREALLOCATION_BYTES) return;
     this.whole = Buffer.alloc(this.length);
     let at = 0;
     for (const kept of this.pieces.splice(0)) at += kept.copy(this.whole, at);
@@ -215,7 +215,7 @@ export class RequestParser {
   }
 
   /** Parses the number in a line such as `*3` or `$100`. Returns undefined if the line is incomplete. */
-  private readLength(what: 'multibulk' | 'bulk', most: number): number | undefined {
+  private readLength(what: 'multibulk' | 'bulk', max: number): number | undefined {
     const { chunk } = this;
     let at = this.at + 1;
     const isNegative = chunk[at] === 0x2d;
@@ -228,7 +228,7 @@ export class RequestParser {
       value = value * 10 + digit;
     }
     if (at + 1 >= chunk.length) return undefined;
-    if (at === from || chunk[at + 1] !== LF || value > most) throw new ProtocolError(`invalid ${what} length`);
+    if (at === from || chunk[at + 1] !== LF || value > max) throw new ProtocolError(`invalid ${what} length`);
     this.at = at + 2;
     return isNegative ? -1 : value;
   }
@@ -263,7 +263,7 @@ interface CommandName {
   readonly text: string;
 }
 
-const MOST_NAMES = 8;
+const MAX_NAMES = 8;
 /** A length greater than that of any command name. */
 const LONGEST_BYTES = 32;
 
@@ -282,7 +282,7 @@ class RecentNames {
     if (sent.length > LONGEST_BYTES) return nameOf(sent);
     const name = nameOf(Buffer.from(sent));
     this.names[this.oldest] = name;
-    this.oldest = (this.oldest + 1) % MOST_NAMES;
+    this.oldest = (this.oldest + 1) % MAX_NAMES;
     return name;
   }
 }

@@ -4,13 +4,13 @@
  *
  *   run := block*      block := size(4 bytes) (length(4 bytes) item)*
  */
-import { ITEMS_A_PIECE, type Paced, sortPaced } from '../../base/paced.js';
+import { ITEMS_PER_PIECE, type Paced, sortPaced } from '../../base/paced.js';
 import { Scratch, type ScratchSpace } from './scratch.js';
 
 /** The merge holds one block of each run, which is this fraction of the data. */
 const BLOCK_SHARE = 1 / 512;
 const MIN_BLOCK_BYTES = 1024;
-/** The memory of a string, of the parts that it was joined from and of its places in arrays, apart from the characters. */
+/** The memory of a string, of the parts that it was joined from and of its array slots, apart from the characters. */
 const ITEM_OVERHEAD_BYTES = 160;
 const LENGTH_BYTES = 4;
 
@@ -36,7 +36,7 @@ export class ExternalSort {
   /** Returns whether the caller must now run `pause`. */
   add(item: string): boolean {
     this.heldBytes += item.length + ITEM_OVERHEAD_BYTES;
-    return this.items.push(item) % ITEMS_A_PIECE === 0 || this.heldBytes > this.space.memoryBytes;
+    return this.items.push(item) % ITEMS_PER_PIECE === 0 || this.heldBytes > this.space.memoryBytes;
   }
 
   /** Pauses, and writes a run if memory is full. */
@@ -118,9 +118,9 @@ function* merge(runs: readonly Iterator<string, void>[]): Generator<string, void
 function siftDown(heap: Head[], moved: Head): void {
   for (let at = 0; ;) {
     const [left, right] = [heap[2 * at + 1], heap[2 * at + 2]];
-    const least = left !== undefined && right !== undefined && right.item < left.item ? right : left;
-    if (least === undefined || moved.item <= least.item) return void (heap[at] = moved);
-    heap[at] = least;
-    at = 2 * at + (least === left ? 1 : 2);
+    const min = left !== undefined && right !== undefined && right.item < left.item ? right : left;
+    if (min === undefined || moved.item <= min.item) return void (heap[at] = moved);
+    heap[at] = min;
+    at = 2 * at + (min === left ? 1 : 2);
   }
 }

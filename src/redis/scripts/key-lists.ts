@@ -18,7 +18,7 @@ import { type KeyList, type ScriptScope, textOf } from './program.js';
 export type WantedList = Omit<KeyList, 'names'>;
 
 /** The maximum number of patterns per run, since every key in the database is matched against all of them. */
-const MOST_WANTED = 256;
+const MAX_WANTED = 256;
 /** The prefix of a request for key lists. To a node that does not know it, it is an ordinary error. */
 const WANTED = '-ERR the script has to come with lists of keys:';
 
@@ -49,7 +49,7 @@ export class KeyLists {
   *find(asked: WantedList, onWork: (names: number) => void): Paced<readonly Uint8Array[]> {
     const list = this.lists.get(titleOf(asked));
     if (list === undefined) {
-      if (this.wanted.size < MOST_WANTED) this.wanted.add(titleOf(asked));
+      if (this.wanted.size < MAX_WANTED) this.wanted.add(titleOf(asked));
       return [];
     }
     onWork(list.names.length + this.draft.keyCount);
@@ -74,7 +74,7 @@ export function wantedLists(encodedReply: Uint8Array): readonly WantedList[] | u
   return Array.from(titles, ([, database, hex = '']) => ({
     database: Number(database),
     pattern: Buffer.from(hex, 'hex'),
-  })).slice(0, MOST_WANTED);
+  })).slice(0, MAX_WANTED);
 }
 
 /**

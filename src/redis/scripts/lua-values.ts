@@ -1,5 +1,5 @@
 /** Converts the replies of commands to Lua values in both protocol versions, by Redis's rules. */
-import { chained, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { chained, ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
 import { LuaTable, type Value } from '../../lua/values.js';
 import { doubleText } from '../resp/doubles.js';
 import { isList, type Protocol, type Reply } from '../resp/replies.js';
@@ -78,7 +78,7 @@ export function* textsOf(strings: readonly Uint8Array[]): Paced<string[]> {
   let items = 0;
   for (const bytes of strings) {
     texts.push(textOf(bytes));
-    for (items += 1 + bytes.length / ITEM_BYTES; items >= ITEMS_A_PIECE; items = 0) yield;
+    for (items += 1 + bytes.length / ITEM_BYTES; items >= ITEMS_PER_PIECE; items = 0) yield;
   }
   return texts;
 }
@@ -126,7 +126,7 @@ class PacedConversion {
       else if (count++ % 2 === 0) key = value;
       else table.set(key, value);
       this.items += typeof value === 'string' ? 1 + value.length / ITEM_BYTES : 1;
-      for (; this.items >= ITEMS_A_PIECE; this.items = 0) yield;
+      for (; this.items >= ITEMS_PER_PIECE; this.items = 0) yield;
     }
     return isArray ? table : LuaTable.of({ [of]: table });
   }

@@ -6,7 +6,7 @@ import { MalformedBytes } from '../../base/byte-reader.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { ITEMS_A_PIECE } from '../../base/paced.js';
+import { ITEMS_PER_PIECE } from '../../base/paced.js';
 import { type Bounds, Stopped } from '../../lua/machine.js';
 import type { KeyRequest, Script } from '../../store/requests.js';
 import type { ScriptAnswer } from '../../store/scripts.js';
@@ -92,7 +92,7 @@ export class OneStepRun {
     if (script instanceof LoneBatch) {
       return this.runAll(script.commands, ({ list, readsOnly }, i) => {
         this.run.overlay.nextScript();
-        return runCommands(this.listRun(list, readsOnly, [keys[script.places[i]!] ?? EMPTY_BYTES]), list);
+        return runCommands(this.listRun(list, readsOnly, [keys[script.indexes[i]!] ?? EMPTY_BYTES]), list);
       });
     }
     const { readsOnly } = script;
@@ -111,10 +111,10 @@ export class OneStepRun {
   }
 
   private runBatched(each: BatchedProgram, allRead: boolean, keys: readonly Uint8Array[]): ScriptAnswer {
-    const { program, readsOnly, digest, places } = each;
+    const { program, readsOnly, digest, indexes } = each;
     const source = this.lua.compiled.sourceOf(digest);
     if (source === undefined && digest !== '') return stopped('the script is not cached on this node');
-    const own = places.map((place) => keys[place]).filter((key) => key !== undefined);
+    const own = indexes.map((index) => keys[index]).filter((key) => key !== undefined);
     return this.runOne({ program, readsOnly: readsOnly || allRead }, own, source);
   }
 
@@ -228,7 +228,7 @@ export class OneStepRun {
       onBytes,
       admitsWholeRead: needsStaging,
       onLargeElements: needsStaging,
-      onPause: () => onBytes(0, ITEMS_A_PIECE),
+      onPause: () => onBytes(0, ITEMS_PER_PIECE),
       onCommandEnd() {
         if (usage.writtenKeys > MAX_WRITTEN_KEYS || usage.writtenFields > MAX_WRITTEN_FIELDS) needsStaging();
       },

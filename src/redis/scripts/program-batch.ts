@@ -14,22 +14,22 @@ export interface BatchedProgram extends Script {
   /** The digest of a script whose source is omitted, and otherwise empty. */
   readonly digest: string;
   /** The indexes of its keys among those of the batch. */
-  readonly places: readonly number[];
+  readonly indexes: readonly number[];
 }
 
 const BATCH_SIGN = 128;
 /** No reply and no result of a command list begins with this byte. */
-const TOLD_SIGN = 3;
+const RESULTS_SIGN = 3;
 
 export function encodeBatch(programs: readonly BatchedProgram[]): Uint8Array {
-  const bytes = programs.reduce((sum, { program, places }) => sum + program.length + 3 * places.length + 64, 0);
+  const bytes = programs.reduce((sum, { program, indexes }) => sum + program.length + 3 * indexes.length + 64, 0);
   const writer = new ByteWriter(Buffer.allocUnsafe(bytes)).uint8(BATCH_SIGN);
-  for (const { readsOnly, digest, places, program } of programs) {
+  for (const { readsOnly, digest, indexes, program } of programs) {
     writer
       .uint8(readsOnly ? 1 : 0)
       .lengthAndBytes(Buffer.from(digest, 'latin1'))
-      .varint(places.length);
-    for (const place of places) writer.varint(place);
+      .varint(indexes.length);
+    for (const index of indexes) writer.varint(index);
     writer.lengthAndBytes(program);
   }
   return writer.written();
@@ -45,16 +45,16 @@ export function decodeBatch(bytes: Uint8Array): readonly BatchedProgram[] | unde
   const programs: BatchedProgram[] = [];
   while (reader.remaining > 0) {
     const [readsOnly, digest] = [reader.uint8() === 1, textOf(reader.lengthAndBytes())];
-    const places: number[] = [];
-    for (let left = reader.varint(); left > 0; left--) places.push(reader.varint());
-    programs.push({ readsOnly, digest, places, program: reader.lengthAndBytes() });
+    const indexes: number[] = [];
+    for (let left = reader.varint(); left > 0; left--) indexes.push(reader.varint());
+    programs.push({ readsOnly, digest, indexes, program: reader.lengthAndBytes() });
   }
   return programs;
 }
 
 export function encodeBatchResults(all: readonly Uint8Array[]): Uint8Array {
   const writer = new ByteWriter(Buffer.allocUnsafe(all.reduce((sum, { length }) => sum + length + 8, 1))).uint8(
-    TOLD_SIGN,
+    RESULTS_SIGN,
   );
   for (const encodedReply of all) writer.lengthAndBytes(encodedReply);
   return writer.written();
@@ -62,7 +62,7 @@ export function encodeBatchResults(all: readonly Uint8Array[]): Uint8Array {
 
 /** Returns views of each program's result, or undefined if nothing was done. */
 export function decodeBatchResults(encodedReply: Uint8Array): readonly Uint8Array[] | undefined {
-  if (encodedReply[0] !== TOLD_SIGN) return undefined;
+  if (encodedReply[0] !== RESULTS_SIGN) return undefined;
   const reader = new ByteReader(encodedReply.subarray(1));
   const all: Uint8Array[] = [];
   while (reader.remaining > 0) all.push(reader.lengthAndBytes());

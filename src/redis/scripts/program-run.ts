@@ -214,6 +214,6 @@ export function keyText(key: Uint8Array): string {
 
 /** Completes KEYS with the declared keys that cannot be stored. */
 export function withUnstorable(names: string[], { scope }: Program): string[] {
-  for (const { place, name } of scope?.unstorable ?? []) names.splice(place, 0, textOf(name));
+  for (const { index, name } of scope?.unstorable ?? []) names.splice(index, 0, textOf(name));
   return names;
 }

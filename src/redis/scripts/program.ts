@@ -5,7 +5,7 @@
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { bytesEqual, ByteSlab, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
-import { forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
+import { forEachPaced, ITEMS_PER_PIECE, mapPaced, type Paced } from '../../base/paced.js';
 import { type PendingBytes, pendingLists, writeRawPaced } from '../../base/paced-bytes.js';
 import type { Script, SeenKey } from '../../store/requests.js';
 import type { Protocol } from '../resp/replies.js';
@@ -44,7 +44,7 @@ export interface ScriptScope {
 
 export interface UnstorableKey {
   /** The key's 0-based position in KEYS. */
-  readonly place: number;
+  readonly index: number;
   readonly name: Uint8Array;
 }
 
@@ -72,7 +72,7 @@ function encoded({ text, args, protocol, scope }: Omit<Program, 'mayPublish'>, s
     for (const prefix of prefixes) writer.lengthAndBytes(prefix);
     if (scope.lists !== undefined) writeKeyLists(writer, scope.lists);
     if (scope.unstorable !== undefined) writer.varint(scope.unstorable.length);
-    for (const { place, name } of scope.unstorable ?? []) writer.varint(place).lengthAndBytes(name);
+    for (const { index, name } of scope.unstorable ?? []) writer.varint(index).lengthAndBytes(name);
   }
   writer.lengthAndBytes(text).varint(args.length);
   for (const arg of args) writer.lengthAndBytes(arg);
@@ -223,7 +223,7 @@ export interface EncodedList extends Omit<CommandList, 'commands'> {
   open(): ByteReader;
 }
 
-const SKIPPED_PER_PAUSE = 16 * ITEMS_A_PIECE;
+const SKIPPED_PER_PAUSE = 16 * ITEMS_PER_PIECE;
 
 /** Works like `decodeProgram`, for a program of any size. */
 export function* decodeProgramPaced(bytes: Uint8Array): Paced<Program | EncodedList> {
@@ -299,7 +299,7 @@ function scopeIn(reader: ByteReader, sign: number, readStrings: ReadStrings): Sc
 }
 
 function unstorableKeyIn(reader: ByteReader): UnstorableKey {
-  return { place: reader.varint(), name: reader.lengthAndBytes() };
+  return { index: reader.varint(), name: reader.lengthAndBytes() };
 }
 
 function keyListIn(reader: ByteReader, readStrings: ReadStrings): KeyList {
@@ -313,7 +313,7 @@ function listIn<Item>(reader: ByteReader, read: (reader: ByteReader) => Item): I
 }
 
 function* listInPaced<Item>(reader: ByteReader, read: (reader: ByteReader) => Item, items: Item[] = []): Paced<Item[]> {
-  for (let left = reader.varint(); left > 0; left--) if (items.push(read(reader)) % ITEMS_A_PIECE === 0) yield;
+  for (let left = reader.varint(); left > 0; left--) if (items.push(read(reader)) % ITEMS_PER_PIECE === 0) yield;
   return items;
 }
 
@@ -420,7 +420,7 @@ export function* decodeRepliesPaced(encodedReply: Uint8Array): Paced<CommandRepl
   if (encodedReply[0] !== OUTCOME.done) return decodeReplies(encodedReply);
   const reader = new ByteReader(encodedReply.subarray(1));
   const replies: Uint8Array[] = [];
-  for (let left = reader.varint(); left > 0; left--) if (replies.push(bytesIn(reader)) % ITEMS_A_PIECE === 0) yield;
+  for (let left = reader.varint(); left > 0; left--) if (replies.push(bytesIn(reader)) % ITEMS_PER_PIECE === 0) yield;
   return replies;
 }
 

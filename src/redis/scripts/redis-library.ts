@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/log.js';
-import { ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
 import { type Arguments, type Builtin, pausable } from '../../lua/arguments.js';
 import { general, stepsToWrite } from '../../lua/number-text.js';
 import { PIECE_LENGTH } from '../../lua/text-builder.js';
@@ -41,7 +41,7 @@ const COMMAND_STEPS = 40;
 const WORD_STEPS = 20;
 /** The cost in steps of each string in a list reply. */
 const ITEM_STEPS = 5;
-const BYTES_A_STEP = 4;
+const BYTES_PER_STEP = 4;
 
 /** Returns the cost in steps of the bytes and fields that a command processes. */
 export function stepsOfWork(bytes: number, fields: number): number {
@@ -84,7 +84,7 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
     }
     // The arguments are charged before they are copied, because they may repeat one long string.
     const isLarge = machine.isPausable && bytes > LIMITS.maxTransactionBytes;
-    machine.step(COMMAND_STEPS + values.length * WORD_STEPS + (isLarge ? 0 : chargedBytes / BYTES_A_STEP));
+    machine.step(COMMAND_STEPS + values.length * WORD_STEPS + (isLarge ? 0 : chargedBytes / BYTES_PER_STEP));
     if (isLarge) machine.make(bytes);
     for (const value of values) {
       if (typeof value === 'number') machine.step(stepsToWrite(value));
@@ -98,7 +98,7 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
   const deliver = ({ machine, mayPause }: Arguments, value: Value, raises: boolean): Values => {
     if (typeof value === 'string') machine.make(value.length);
     if (value instanceof LuaTable)
-      machine.step(Math.min(value.length, mayPause ? ITEMS_A_PIECE : Infinity) * ITEM_STEPS);
+      machine.step(Math.min(value.length, mayPause ? ITEMS_PER_PIECE : Infinity) * ITEM_STEPS);
     if (raises) throw new LuaError(value, machine.line);
     return [value];
   };
@@ -138,7 +138,7 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
       args.machine.step(COMMAND_STEPS);
       for (let at = 0; at < text.length; at += PIECE_LENGTH) {
         const piece = text.slice(at, at + PIECE_LENGTH);
-        args.machine.step(piece.length / BYTES_A_STEP);
+        args.machine.step(piece.length / BYTES_PER_STEP);
         hash.update(piece, 'latin1');
         if (args.machine.isPauseDue) yield;
       }

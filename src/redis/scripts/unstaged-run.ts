@@ -7,7 +7,7 @@
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
 import { Stopped } from '../../lua/machine.js';
 import { answerOf, isOutdated, scriptReply, tooLarge } from '../exec/command-list.js';
 import { type Command, isTimeSliced, usesScatterGather } from '../exec/command.js';
@@ -235,7 +235,7 @@ export class UnstagedRun extends OneStepRun {
       onBytes,
       admitsWholeRead: () => false,
       onLargeElements: this.onLargeElements,
-      onPause: weight > 1 ? (): void => onBytes(0, ITEMS_A_PIECE) : undefined,
+      onPause: weight > 1 ? (): void => onBytes(0, ITEMS_PER_PIECE) : undefined,
     };
   }
 

@@ -3,7 +3,7 @@ import type { Counter, Metrics } from '../../base/metrics.js';
 import { bucketOf, LATENCY_BUCKETS, percentile } from '../../reports/activity/activity.js';
 import type { Monitor } from './monitors.js';
 
-const MOST_ERRORS = 128;
+const MAX_ERRORS = 128;
 
 export class CommandStats {
   private readonly rows = new Map<string, Row>();
@@ -55,7 +55,7 @@ export class CommandStats {
    */
   onError(word: string): void {
     const count = this.errors.get(word) ?? 0;
-    if (count > 0 || this.errors.size < MOST_ERRORS) this.errors.set(word, count + 1);
+    if (count > 0 || this.errors.size < MAX_ERRORS) this.errors.set(word, count + 1);
   }
 
   /** Returns the errorstats lines, with Redis's names and format. */

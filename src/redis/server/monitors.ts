@@ -1,9 +1,9 @@
 /** Feeds the commands of a port to its MONITOR clients. One that does not read them is disconnected, like a subscriber. */
-import { ITEMS_A_PIECE } from '../../base/paced.js';
+import { ITEMS_PER_PIECE } from '../../base/paced.js';
 import { DcacheError } from '../../base/errors.js';
 import type { AuthContext } from '../../service/access.js';
 
-export const MOST_MONITORS = 16;
+export const MAX_MONITORS = 16;
 /** The arguments of one command are cut off after this many bytes. */
 const LINE_BYTES = 4 * 1024;
 /** These commands may carry a password. */
@@ -49,7 +49,7 @@ export function mayMonitor(authContext: AuthContext): boolean {
 function quoted(words: readonly Buffer[]): string {
   const parts: string[] = [];
   let left = LINE_BYTES;
-  for (const word of words.slice(0, ITEMS_A_PIECE)) {
+  for (const word of words.slice(0, ITEMS_PER_PIECE)) {
     const text = word
       .toString('latin1', 0, left)
       .replace(/[^ -~]|["\\]/g, (char) => ESCAPES[char] ?? `\\x${char.charCodeAt(0).toString(16).padStart(2, '0')}`);

@@ -4,7 +4,7 @@ import { setImmediate as nextIteration } from 'node:timers/promises';
 import type { RpcServer } from '../../actors/rpc-server.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { type Logger, NULL_LOGGER } from '../../base/log.js';
-import { ITEMS_A_PIECE } from '../../base/paced.js';
+import { ITEMS_PER_PIECE } from '../../base/paced.js';
 import { DEFAULT_USER } from '../../cluster/users/users.js';
 import type { Subject } from '../../links/pubsub/channels.js';
 import type { PubSub } from '../../links/pubsub/pubsub.js';
@@ -226,7 +226,7 @@ export class RedisClient {
   async *keys(database: number, prefix: Uint8Array = EMPTY_BYTES): AsyncGenerator<Uint8Array> {
     let from = 0;
     do {
-      const { entries, next } = await this.scanFrom(database, from, prefix, ITEMS_A_PIECE);
+      const { entries, next } = await this.scanFrom(database, from, prefix, ITEMS_PER_PIECE);
       for (const { key } of entries) yield key;
       from = next;
       await nextIteration();

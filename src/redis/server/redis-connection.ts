@@ -11,7 +11,7 @@ import { copyInto } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
-import { ITEMS_A_PIECE } from '../../base/paced.js';
+import { ITEMS_PER_PIECE } from '../../base/paced.js';
 import { readSocket, type SocketReader } from '../../net/socket-reads.js';
 import { describing } from '../../store/requests.js';
 import { declaresNoWrites } from '../commands/script-commands.js';
@@ -59,7 +59,7 @@ export interface SharedByConnections {
   /** Calls the connection's `advance` once other requests have completed and freed capacity. */
   waitForSpace(connection: RedisConnection): void;
   onAnswered(): void;
-  /** Calls the connection's `flushAndGoOn` at the end of this event-loop iteration. */
+  /** Calls the connection's `flushAndResume` at the end of this event-loop iteration. */
   flushLater(connection: RedisConnection): void;
   /** Works like `flushLater`, but after a few milliseconds. */
   flushInTime(connection: RedisConnection): void;
@@ -73,7 +73,7 @@ const WORTH_A_WRITE_BYTES = 16 * 1024;
 /** Pipelined requests with fewer arguments than this in total start without checking the iteration's time budget. */
 const FEW_WORDS = 200;
 /** The limits on push messages that a client has not read: a hard limit, and a soft limit that may last a minute. */
-const MOST_PUSHED_BYTES = 32 * 1024 * 1024;
+const MAX_PUSHED_BYTES = 32 * 1024 * 1024;
 const MUCH_PUSHED_BYTES = 8 * 1024 * 1024;
 const SLOW_MS = 60_000;
 /** How long after its last reply a client that does not disconnect is cut off. */
@@ -85,7 +85,7 @@ export class RedisConnection implements SocketReader {
   private readonly shared: SharedByConnections;
   private readonly parser = new RequestParser();
   /** The reply slots in request order. */
-  private readonly places: ReplySlot[] = [];
+  private readonly slots: ReplySlot[] = [];
   private unanswered = 0;
   /** The batch of the most recent read. */
   private batch: Batch = { unanswered: 0 };
@@ -129,7 +129,7 @@ export class RedisConnection implements SocketReader {
     client.buffered = () => [this.parser.heldBytes, socket.writableLength + this.readyBytes];
     client.takeSocket = () => {
       this.flush();
-      return this.places.length > 1 || client.isListening || client.tracking !== undefined ? undefined : socket;
+      return this.slots.length > 1 || client.isListening || client.tracking !== undefined ? undefined : socket;
     };
     client.run = ({ command, args }) =>
       Promise.resolve(this.run(command, args)).catch((error: unknown) => this.failure(command, error));
@@ -160,7 +160,7 @@ export class RedisConnection implements SocketReader {
 
   /** Whether the client is waiting for this node. */
   get isWaiting(): boolean {
-    return this.places.length > 0 || this.waitsForMemory;
+    return this.slots.length > 0 || this.waitsForMemory;
   }
 
   cutOff(): void {
@@ -186,7 +186,7 @@ export class RedisConnection implements SocketReader {
 
   private onWait(waits: boolean): void {
     this.shared.inProgress += waits ? -1 : 1;
-    const blocked = this.places.findLast(({ reply }) => reply === undefined);
+    const blocked = this.slots.findLast(({ reply }) => reply === undefined);
     if (!waits) {
       if (blocked !== undefined) blocked.startedAtMs = performance.now();
       return void this.socket.pause();
@@ -204,10 +204,10 @@ export class RedisConnection implements SocketReader {
    * message.
    */
   private letPushedPass(): void {
-    const { places } = this;
-    const at = places.findLastIndex(({ reply }) => reply === undefined);
-    places.push(...places.splice(at, 1));
-    if (places.length > 1) this.goOnLater();
+    const { slots } = this;
+    const at = slots.findLastIndex(({ reply }) => reply === undefined);
+    slots.push(...slots.splice(at, 1));
+    if (slots.length > 1) this.resumeLater();
   }
 
   /** Cancels a blocked or paused command, so that nothing is changed for a client that is gone or must switch to another node. */
@@ -227,21 +227,21 @@ export class RedisConnection implements SocketReader {
       const request = this.nextRequest();
       if (request === undefined) break;
       words += request.args.length;
-      const at = this.places.length;
+      const at = this.slots.length;
       this.begin(request);
-      if (this.client.silentCommands > 0) this.silence(this.places[at]);
+      if (this.client.silentCommands > 0) this.silence(this.slots[at]);
     }
     return true;
   }
 
   /** CLIENT REPLY does not suppress subscribe and unsubscribe confirmations. */
-  private silence(place: ReplySlot | undefined): void {
+  private silence(slot: ReplySlot | undefined): void {
     this.client.silentCommands--;
-    if (place !== undefined) place.isSilent = place.command?.name.endsWith('subscribe') !== true;
+    if (slot !== undefined) slot.isSilent = slot.command?.name.endsWith('subscribe') !== true;
   }
 
   /** Flushes at the end of an event-loop iteration, which may free capacity for further requests. */
-  flushAndGoOn(): void {
+  flushAndResume(): void {
     this.flush();
     if (this.isEnding || this.inputEnded || this.socket.isPaused()) this.advance();
   }
@@ -250,11 +250,11 @@ export class RedisConnection implements SocketReader {
   private flush(): void {
     this.isFlushDue = false;
     if (this.pushed.length > 0) this.sendPushed();
-    const { places, socket } = this;
+    const { slots, socket } = this;
     let ready = 0;
-    while (ready < places.length && places[ready]?.reply !== undefined) ready++;
+    while (ready < slots.length && slots[ready]?.reply !== undefined) ready++;
     if (ready === 0) return;
-    const done = places.splice(0, ready);
+    const done = slots.splice(0, ready);
     for (const { reply } of done) this.readyBytes -= replyBytes(reply);
     if (socket.destroyed || !socket.writable) return done.forEach(({ reply }) => releaseRedisReply(reply ?? null));
     if (socket.writableLength === 0) this.pushedBehindBytes = 0;
@@ -275,16 +275,16 @@ export class RedisConnection implements SocketReader {
    * forever.
    */
   private push(bytes: Uint8Array): void {
-    const { places, client } = this;
-    if (places.length === (client.wait === undefined ? 0 : 1)) {
-      if (this.pushed.push(bytes) === 1) this.goOnLater();
+    const { slots, client } = this;
+    if (slots.length === (client.wait === undefined ? 0 : 1)) {
+      if (this.pushed.push(bytes) === 1) this.resumeLater();
       return;
     }
-    this.tell({ type: 'written', bytes });
+    this.deliver({ type: 'written', bytes });
     if (client.wait !== undefined) this.letPushedPass();
     this.pushedBehindBytes += bytes.length;
-    if (this.pushedBehindBytes > MOST_PUSHED_BYTES) this.cutOff();
-    else this.goOnLater();
+    if (this.pushedBehindBytes > MAX_PUSHED_BYTES) this.cutOff();
+    else this.resumeLater();
   }
 
   /** A client that does not read its push messages in time is disconnected, as in Redis. */
@@ -300,7 +300,7 @@ export class RedisConnection implements SocketReader {
     const nowMs = performance.now();
     if (socket.writableLength < MUCH_PUSHED_BYTES) this.keptUpAtMs = nowMs;
     const isSlow = nowMs - this.keptUpAtMs > SLOW_MS;
-    if (socket.writableLength > MOST_PUSHED_BYTES || isSlow) this.cutOff();
+    if (socket.writableLength > MAX_PUSHED_BYTES || isSlow) this.cutOff();
   }
 
   private get mayBegin(): boolean {
@@ -338,7 +338,7 @@ export class RedisConnection implements SocketReader {
       return undefined;
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
-      this.tell(errorReply(`ERR Protocol error: ${error.message}`));
+      this.deliver(errorReply(`ERR Protocol error: ${error.message}`));
       this.isEnding = true;
       return undefined;
     }
@@ -358,8 +358,8 @@ export class RedisConnection implements SocketReader {
 
   /** Replies behind an unanswered request do not count, because that request may be waiting for memory. */
   private countOutput(): void {
-    const { socket, places, client } = this;
-    const readyBytes = places[0]?.reply === undefined ? 0 : this.readyBytes;
+    const { socket, slots, client } = this;
+    const readyBytes = slots[0]?.reply === undefined ? 0 : this.readyBytes;
     client.memory.onOutput(socket.destroyed ? 0 : socket.writableLength + readyBytes);
   }
 
@@ -367,89 +367,85 @@ export class RedisConnection implements SocketReader {
     const { args } = request;
     const command = findCommand(this.shared.commands, this.client, request);
     if (command === undefined) return void (this.isEnding = true);
-    if (command instanceof CommandError) return this.tell(this.refuse(command));
-    const place = new ReplySlot(this, command, this.client.protocol, this.batch);
-    this.places.push(place);
-    if (this.client.transaction === undefined || command.name === 'exec') place.input = this.client.memory.takeInput();
+    if (command instanceof CommandError) return this.deliver(this.refuse(command));
+    const slot = new ReplySlot(this, command, this.client.protocol, this.batch);
+    this.slots.push(slot);
+    if (this.client.transaction === undefined || command.name === 'exec') slot.input = this.client.memory.takeInput();
     const mustWait = mustAwaitCatchUp(this.client, command) || this.isPaused(command, args);
-    place.isBarrier = mustWait || mustBeBarrier(command, args) || lacksFeature(this.client, command);
-    if (place.isBarrier) this.isHeld = true;
+    slot.isBarrier = mustWait || mustBeBarrier(command, args) || lacksFeature(this.client, command);
+    if (slot.isBarrier) this.isHeld = true;
     this.unanswered++;
-    place.batch.unanswered++;
+    slot.batch.unanswered++;
     this.shared.inProgress++;
     const { database } = this.client.transaction ?? this.client;
     const { monitors } = this.client.stats;
-    place.words = args;
-    place.database = database;
+    slot.words = args;
+    slot.database = database;
     if (monitors.size > 0) feedMonitors(monitors, this.client, command.name, args);
     const reply =
-      mustWait || args.length > ITEMS_A_PIECE
-        ? this.runLater(place, command, args, database)
-        : this.runOrQueue(
-            place,
-            command,
-            database === 0 ? args.slice(1) : inDatabase(database, command, args.slice(1)),
-          );
+      mustWait || args.length > ITEMS_PER_PIECE
+        ? this.runLater(slot, command, args, database)
+        : this.runOrQueue(slot, command, database === 0 ? args.slice(1) : inDatabase(database, command, args.slice(1)));
     if (reply === undefined) return;
     if (reply instanceof Promise) {
       reply.then(
-        (answer) => answer !== undefined && this.onReply(place, answer),
-        (error: unknown) => this.onReply(place, this.failure(command, error)),
+        (answer) => answer !== undefined && this.onReply(slot, answer),
+        (error: unknown) => this.onReply(slot, this.failure(command, error)),
       );
-    } else this.onReply(place, reply);
+    } else this.onReply(slot, reply);
     if (this.client.isLeaving) this.isEnding = true;
   }
 
   /**
    * Records the reply for a slot. It may be called synchronously, or by a store that is in the middle of an operation.
    */
-  onReply(place: ReplySlot, reply: Reply): void {
-    if (isLarge(reply)) return this.putTogether(place, reply.inPieces());
+  onReply(slot: ReplySlot, reply: Reply): void {
+    if (isLarge(reply)) return this.putTogether(slot, reply.inPieces());
     if (Array.isArray(reply) && isLongList(reply)) {
-      return this.putTogether(place, writtenInPieces(reply, place.isBarrier ? this.client.protocol : place.protocol));
+      return this.putTogether(slot, writtenInPieces(reply, slot.isBarrier ? this.client.protocol : slot.protocol));
     }
-    place.record(reply);
+    slot.record(reply);
     if (this.client.node.hangsUp && isClusterFailure(reply)) this.cutOff();
-    place.reply = reply;
+    slot.reply = reply;
     this.readyBytes += replyBytes(reply);
-    place.releaseInput();
+    slot.releaseInput();
     if (this.client.memory.hasFinished) {
       this.countOutput();
       this.client.memory.releaseFinished();
     }
-    if (place.isBarrier) {
+    if (slot.isBarrier) {
       this.isHeld = false;
-      place.protocol = this.client.protocol; // HELLO replies in the protocol that it has selected.
+      slot.protocol = this.client.protocol; // HELLO replies in the protocol that it has selected.
     }
     this.unanswered--;
-    place.batch.unanswered--;
+    slot.batch.unanswered--;
     this.shared.inProgress--;
     this.shared.onAnswered();
     if (this.isBeginning) return;
-    this.flushSoon(place.batch);
-    const mayGoOn = this.unanswered <= LIMITS.maxRequestsPerRedisConnection / 2 && this.socket.isPaused();
+    this.flushSoon(slot.batch);
+    const mayResume = this.unanswered <= LIMITS.maxRequestsPerRedisConnection / 2 && this.socket.isPaused();
     const isOver = this.unanswered === 0 && (this.isEnding || this.inputEnded);
-    if (mayGoOn || isOver) this.goOnLater();
+    if (mayResume || isOver) this.resumeLater();
   }
 
   /** Builds one piece of a large reply, and yields to other clients before the next. */
-  private putTogether(place: ReplySlot, pieces: Pieces): void {
+  private putTogether(slot: ReplySlot, pieces: Pieces): void {
     let next: IteratorResult<undefined, Reply>;
     try {
       next = pieces.next();
     } catch (error) {
-      return this.onReply(place, this.failure(place.command, error));
+      return this.onReply(slot, this.failure(slot.command, error));
     }
-    if (next.done === true) this.onReply(place, next.value);
-    else setImmediate(() => this.putTogether(place, pieces));
+    if (next.done === true) this.onReply(slot, next.value);
+    else setImmediate(() => this.putTogether(slot, pieces));
   }
 
-  private tell(reply: Reply): void {
+  private deliver(reply: Reply): void {
     if (isError(reply)) this.client.stats.onError(errorWord(reply));
-    const place = new ReplySlot(this, undefined, this.client.protocol, this.batch);
-    place.reply = reply;
+    const slot = new ReplySlot(this, undefined, this.client.protocol, this.batch);
+    slot.reply = reply;
     this.readyBytes += replyBytes(reply);
-    this.places.push(place);
+    this.slots.push(slot);
   }
 
   private refuse(error: CommandError): Reply {
@@ -468,7 +464,7 @@ export class RedisConnection implements SocketReader {
 
   /** Runs a command that is early, is paused or has very many arguments, as a barrier. */
   private async runLater(
-    place: ReplySlot,
+    slot: ReplySlot,
     command: Command,
     words: readonly Buffer[],
     database: number,
@@ -485,22 +481,18 @@ export class RedisConnection implements SocketReader {
       this.socket.resume();
       await new Promise<void>((resolve) => (this.client.resumePaused = this.client.node.pause.onceChanged(resolve)));
       this.client.resumePaused = undefined;
-      place.startedAtMs = performance.now();
+      slot.startedAtMs = performance.now();
       this.socket.pause();
       this.shared.inProgress++;
       authorize(this.client, command);
     }
-    return this.runOrQueue(
-      place,
-      command,
-      await new Pace().through(inDatabasePaced(database, command, words.slice(1))),
-    );
+    return this.runOrQueue(slot, command, await new Pace().through(inDatabasePaced(database, command, words.slice(1))));
   }
 
   /** Returns undefined if the reply will be delivered to the slot. */
-  private runOrQueue(place: ReplySlot, command: Command, args: readonly Buffer[]): Reply | Promise<Reply> | undefined {
+  private runOrQueue(slot: ReplySlot, command: Command, args: readonly Buffer[]): Reply | Promise<Reply> | undefined {
     const { transaction, requests, tracking, node } = this.client;
-    if (tracking instanceof Tracking) place.onSent = tracking.onCommand(command, args);
+    if (tracking instanceof Tracking) slot.onSent = tracking.onCommand(command, args);
     if (transaction !== undefined && !NOT_QUEUED.has(command.name))
       return enqueue(node, transaction, { command, args });
     if (lacksFeature(this.client, command))
@@ -509,9 +501,9 @@ export class RedisConnection implements SocketReader {
       const untouched = this.client.isNoTouch ? tryReadUntouched(this.client, command, args) : undefined;
       if (untouched !== undefined) return untouched;
       const request = node.stagesEverything ? undefined : command.fastPath?.requestOf(args);
-      if (request !== undefined && requests.tryAskPlain(request.type === 'get' ? describing(request) : request, place))
+      if (request !== undefined && requests.tryAskPlain(request.type === 'get' ? describing(request) : request, slot))
         return undefined;
-      return startCommand(this.client, command, args, place);
+      return startCommand(this.client, command, args, slot);
     } catch (error) {
       return this.failure(command, error);
     }
@@ -533,9 +525,9 @@ export class RedisConnection implements SocketReader {
 
   /** @param batch The batch that has a new reply. */
   private flushSoon(batch = this.batch): void {
-    if (this.places[0]?.reply === undefined || this.isFlushDue) return;
+    if (this.slots[0]?.reply === undefined || this.isFlushDue) return;
     if (this.unanswered === 0) this.flush();
-    else if (batch.unanswered === 0 || this.readyBytes >= WORTH_A_WRITE_BYTES) this.goOnLater();
+    else if (batch.unanswered === 0 || this.readyBytes >= WORTH_A_WRITE_BYTES) this.resumeLater();
     else if (!this.isFlushPlanned) {
       this.isFlushPlanned = true;
       this.shared.flushInTime(this);
@@ -545,10 +537,10 @@ export class RedisConnection implements SocketReader {
   /** Flushes replies that have waited long enough for the rest of their batch. */
   flushPlanned(): void {
     this.isFlushPlanned = false;
-    this.goOnLater();
+    this.resumeLater();
   }
 
-  private goOnLater(): void {
+  private resumeLater(): void {
     if (this.isFlushDue) return;
     this.isFlushDue = true;
     this.shared.flushLater(this);

@@ -201,7 +201,7 @@ export class RedisServer {
     eventLoopScheduler.whenGathered(() => {
       const due = this.dueForFlush;
       this.dueForFlush = [];
-      for (const one of due) one.flushAndGoOn();
+      for (const one of due) one.flushAndResume();
     });
   }
 }
@@ -209,8 +209,8 @@ export class RedisServer {
 function listenError(error: NodeJS.ErrnoException, address: string, flag: string): DcacheError {
   const where = `the Redis port ${address}`;
   if (error.code === 'EADDRINUSE') {
-    const way = `stop it, choose another address with ${flag}, or disable the port: ${flag} off`;
-    return new DcacheError('PORT_IN_USE', `${where} is in use by another process; ${way}`, { cause: error });
+    const remedy = `stop it, choose another address with ${flag}, or disable the port: ${flag} off`;
+    return new DcacheError('PORT_IN_USE', `${where} is in use by another process; ${remedy}`, { cause: error });
   }
   return new DcacheError('CONFIG_INVALID', `${where} cannot be opened: ${error.message}`, { cause: error });
 }

@@ -4,7 +4,7 @@ import { assert } from '../../base/assert.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { ITEMS_A_PIECE } from '../../base/paced.js';
+import { ITEMS_PER_PIECE } from '../../base/paced.js';
 import { keyIn } from '../../store/databases.js';
 import type { GetRequest } from '../../store/requests.js';
 import type { Command } from '../exec/command.js';
@@ -19,7 +19,7 @@ import type { RedisClient } from './redis-client.js';
 
 interface PlaceOwner {
   readonly client: RedisClient;
-  onReply(place: ReplySlot, reply: Reply): void;
+  onReply(slot: ReplySlot, reply: Reply): void;
   /** Converts a failure to a reply. */
   failure(command: Command | undefined, error: unknown): Reply;
 }
@@ -32,7 +32,7 @@ export interface Batch {
   unanswered: number;
 }
 
-const MOST_LOGGED_BYTES = 128;
+const MAX_LOGGED_BYTES = 128;
 /** A collection is copied from the store, and then into its reply. */
 const COLLECTION_COPIES = 2;
 const NO_ARGS: readonly Buffer[] = [];
@@ -114,7 +114,7 @@ export class ReplySlot extends InOrder {
     this.words = NO_ARGS;
     if (code !== undefined) stats.onError(code);
     if (ms < slowRequests.thresholdMs || command === undefined) return;
-    const [key] = keysAmong(command, words.slice(1, ITEMS_A_PIECE));
+    const [key] = keysAmong(command, words.slice(1, ITEMS_PER_PIECE));
     slowRequests.add({
       atMs: Date.now(),
       ms,
@@ -122,10 +122,10 @@ export class ReplySlot extends InOrder {
       key:
         key === undefined
           ? EMPTY_BYTES
-          : keyIn(this.database, key.length > MOST_LOGGED_BYTES ? key.subarray(0, MOST_LOGGED_BYTES) : key),
-      code: code?.slice(0, MOST_LOGGED_BYTES) ?? 'OK',
+          : keyIn(this.database, key.length > MAX_LOGGED_BYTES ? key.subarray(0, MAX_LOGGED_BYTES) : key),
+      code: code?.slice(0, MAX_LOGGED_BYTES) ?? 'OK',
       from: authContext.address,
-      clientName: name.slice(0, MOST_LOGGED_BYTES),
+      clientName: name.slice(0, MAX_LOGGED_BYTES),
     });
   }
 

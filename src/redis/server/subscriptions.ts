@@ -50,12 +50,12 @@ export class Subscriptions implements Subscriber {
 
   /** Subscribes, and resolves once the connection receives messages published at any node. */
   async add(subject: Subject, names: readonly Uint8Array[]): Promise<Reply> {
-    const told = names.map((name) => {
+    const confirmations = names.map((name) => {
       this.names[subject].set(toLatin1(name), name);
-      return this.tellOf(subject, WORDS[subject].begun, name);
+      return this.confirmationOf(subject, WORDS[subject].begun, name);
     });
     await this.deps.broker.subscribe(subject, names, this);
-    return { type: 'several', replies: told };
+    return { type: 'several', replies: confirmations };
   }
 
   /** @param names The names to unsubscribe from, or none for all. */
@@ -63,11 +63,11 @@ export class Subscriptions implements Subscriber {
     const known = this.names[subject];
     const { ended } = WORDS[subject];
     const gone = names.length > 0 ? names : [...known.values()];
-    if (gone.length === 0) return this.tellOf(subject, ended, null);
+    if (gone.length === 0) return this.confirmationOf(subject, ended, null);
     this.deps.broker.unsubscribe(subject, gone, this);
     const replies = gone.map((name) => {
       known.delete(toLatin1(name));
-      return this.tellOf(subject, ended, name);
+      return this.confirmationOf(subject, ended, name);
     });
     return { type: 'several', replies };
   }
@@ -85,7 +85,7 @@ export class Subscriptions implements Subscriber {
     push(message.inForm(name, () => writtenReply(replyOf(message, pattern), version)));
   }
 
-  private tellOf(subject: Subject, word: string, name: Uint8Array | null): Reply {
+  private confirmationOf(subject: Subject, word: string, name: Uint8Array | null): Reply {
     const total = subject === 'shard' ? this.count('shard') : this.count('channel') + this.count('pattern');
     return { type: 'push', items: [word, name, total] };
   }

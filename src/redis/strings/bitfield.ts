@@ -1,5 +1,5 @@
 /** Implements BITFIELD, which treats a string as big-endian integers of any width at any bit offset. */
-import { ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
 import { arg, CommandError, int64, smallNumberIn, syntaxError, word } from '../exec/command.js';
 import { type CommandContext, mapRequests } from '../exec/handler.js';
 import type { Reply } from '../resp/replies.js';
@@ -56,7 +56,7 @@ function* operationsIn(args: readonly Buffer[]): Paced<readonly Operation[]> {
       throw new CommandError('ERR Invalid bitfield type. Use i1 to i64, or u1 to u63');
     const offset = bitOffset(arg(args, at++), width);
     operations.push({ type, isSigned, width, offset, overflow, operand: type === 'get' ? 0n : int64(arg(args, at++)) });
-    if (operations.length % ITEMS_A_PIECE === 0) yield;
+    if (operations.length % ITEMS_PER_PIECE === 0) yield;
   }
   return operations;
 }

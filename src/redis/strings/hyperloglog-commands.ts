@@ -8,7 +8,7 @@ import type { CommandContext, Handler } from '../exec/handler.js';
 import { OK, type Reply } from '../resp/replies.js';
 import { writeString } from './string-access.js';
 
-const KEYS_A_PIECE = 32;
+const KEYS_PER_PIECE = 32;
 /** Adding an element scans half of a sparse value on average, which is charged at this share of its size. */
 const SPARSE_SCAN_SHARE = 1 / 8;
 
@@ -62,7 +62,7 @@ function* unionOf(
     const sketch = new HyperLogLog(read(context.keyspace, key));
     unlessCorrupt(() => sketch.mergeInto(registers));
     hasDense ||= !sketch.isSparse;
-    if ((i + 1) % KEYS_A_PIECE === 0) yield;
+    if ((i + 1) % KEYS_PER_PIECE === 0) yield;
   }
   return { registers, hasDense };
 }

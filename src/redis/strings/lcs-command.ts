@@ -18,7 +18,7 @@ import {
 import type { CommandContext } from '../exec/handler.js';
 import type { Reply } from '../resp/replies.js';
 
-const CELLS_A_PIECE = 256 * 1024;
+const CELLS_PER_PIECE = 256 * 1024;
 /** A cell takes about as long as this many bytes of other commands. */
 const CELL_BYTES = 4;
 
@@ -47,7 +47,7 @@ function* matchesOf(a: Uint8Array, b: Uint8Array): Paced<Match[]> {
       }
       row[j] = left;
       diagonal = above;
-      if (++cell % CELLS_A_PIECE === 0) yield;
+      if (++cell % CELLS_PER_PIECE === 0) yield;
     }
   }
   const matches: Match[] = [];
@@ -59,7 +59,7 @@ function* matchesOf(a: Uint8Array, b: Uint8Array): Paced<Match[]> {
       matches.push({ inA: i--, inB: j--, length: 1 + (joined?.length ?? 0) });
     } else if (((skipsA[cell >>> 3] ?? 0) & (1 << (cell & 7))) !== 0) i--;
     else j--;
-    if (steps % CELLS_A_PIECE === 0) yield;
+    if (steps % CELLS_PER_PIECE === 0) yield;
   }
   return matches;
 }

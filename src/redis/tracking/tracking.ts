@@ -33,10 +33,10 @@ class Unsent {
   readonly read = new Set<string>();
   /**
    * With NOLOOP, the keys that the command definitely changes. They are in `own` until the change is reported, and in
-   * `passedOver` afterwards.
+   * `skipped` afterwards.
    */
   readonly own = new Set<string>();
-  readonly passedOver: string[] = [];
+  readonly skipped: string[] = [];
   /** The keys to invalidate after the reply; undefined means all keys. */
   invalid: string[] | undefined = [];
 }
@@ -101,7 +101,7 @@ export class Tracking implements Tracker {
     return (reply) => {
       this.unsent.shift();
       if (unsent.own.size > 0 && !isError(reply)) this.ownToCome = unsent.own;
-      this.tell(isError(reply) ? unsent.invalid?.concat(unsent.passedOver) : unsent.invalid);
+      this.invalidate(isError(reply) ? unsent.invalid?.concat(unsent.skipped) : unsent.invalid);
     };
   }
 
@@ -109,7 +109,7 @@ export class Tracking implements Tracker {
     const last = this.unsent.at(-1);
     if (keys === undefined && last !== undefined) last.invalid = undefined;
     if (keys === undefined) for (const own of this.owns) own.clear();
-    this.tell(keys?.filter((key) => !this.ownToCome.delete(key) && !this.holdsBack(key)));
+    this.invalidate(keys?.filter((key) => !this.ownToCome.delete(key) && !this.holdsBack(key)));
   }
 
   private get owns(): readonly Set<string>[] {
@@ -118,7 +118,7 @@ export class Tracking implements Tracker {
 
   private holdsBack(key: string): boolean {
     const last = this.unsent.findLast(({ named }) => named.has(key));
-    if (last?.own.delete(key) === true) last.passedOver.push(key);
+    if (last?.own.delete(key) === true) last.skipped.push(key);
     else last?.invalid?.push(key);
     return last !== undefined;
   }
@@ -158,10 +158,10 @@ export class Tracking implements Tracker {
     return authContext.isFree() || (user !== undefined && mayUseKey(user, nameOf(key)));
   }
 
-  private tell(keys: readonly string[] | undefined): void {
+  private invalidate(keys: readonly string[] | undefined): void {
     const { client, options } = this;
-    const isTold = (key: Uint8Array): boolean => options.mode !== 'bcast' || this.mayKnow(key);
-    const names = keys === undefined ? null : [...new Set(keys)].map(fromLatin1).filter(isTold).map(nameOf);
+    const reportsFlushes = (key: Uint8Array): boolean => options.mode !== 'bcast' || this.mayKnow(key);
+    const names = keys === undefined ? null : [...new Set(keys)].map(fromLatin1).filter(reportsFlushes).map(nameOf);
     if (names?.length === 0) return;
     const target = options.redirect ?? client;
     if (target !== client && (target.isLeaving || !client.others.has(target))) {

@@ -154,13 +154,13 @@ export interface HotKey {
   readonly requests: number;
 }
 
-const MOST_COUNTERS = 256;
+const MAX_COUNTERS = 256;
 /**
  * Within a window, this many requests are all sampled. At twice as many, every second one is sampled on average, and so
  * on.
  */
 const ALL_UP_TO = 1_000;
-const MOST_GAP = 64;
+const MAX_GAP = 64;
 /** Longer keys are truncated to this length. */
 const LONGEST_KEY_BYTES = 1_024;
 
@@ -192,7 +192,7 @@ export class HotKeys {
     if (--this.left > 0) return;
     const key = keyOf(request);
     if (key.length > 0) this.count(key, this.gap);
-    this.gap = Math.min(MOST_GAP, Math.ceil((this.requests + 1) / ALL_UP_TO));
+    this.gap = Math.min(MAX_GAP, Math.ceil((this.requests + 1) / ALL_UP_TO));
     this.left = 1 + Math.floor(this.random() * (2 * this.gap - 1));
   }
 
@@ -211,12 +211,12 @@ export class HotKeys {
 
   /**
    * Ends the current window.
-   * @param most The number of keys to keep from it.
+   * @param max The number of keys to keep from it.
    */
-  turn(most: number): void {
+  turn(max: number): void {
     this.last = [...this.counters]
       .sort(([, a], [, b]) => b - a)
-      .slice(0, most)
+      .slice(0, max)
       .map(([key, requests]) => ({ key: fromLatin1(key), requests }));
     this.counters = new Map();
     this.requests = 0;
@@ -226,7 +226,7 @@ export class HotKeys {
   private count(key: Uint8Array, weight: number): void {
     const name = toLatin1(key.length > LONGEST_KEY_BYTES ? key.subarray(0, LONGEST_KEY_BYTES) : key);
     const known = this.counters.get(name);
-    if (known !== undefined || this.counters.size < MOST_COUNTERS) {
+    if (known !== undefined || this.counters.size < MAX_COUNTERS) {
       this.counters.set(name, (known ?? 0) + weight);
       return;
     }

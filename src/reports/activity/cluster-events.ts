@@ -11,13 +11,13 @@ export interface ClusterEvent {
   readonly text: string;
 }
 
-const MOST_EVENTS = 100;
+const MAX_EVENTS = 100;
 /** Shard positions move one at a time, so moves between the same nodes within this interval form one event. */
 const TOGETHER_MS = 60_000;
 
 /** The latest move of shard positions between two nodes. */
 interface Move {
-  readonly way: string;
+  readonly advice: string;
   readonly atMs: number;
   readonly places: number;
 }
@@ -37,11 +37,11 @@ export class ClusterEvents {
 
   /** The events, newest first. */
   get all(): readonly ClusterEvent[] {
-    const moves = this.moves.map(({ way, atMs, places }) => ({
+    const moves = this.moves.map(({ advice, atMs, places }) => ({
       atMs,
-      text: `${way}${places === 1 ? '' : ` (${places} shard positions)`}`,
+      text: `${advice}${places === 1 ? '' : ` (${places} shard positions)`}`,
     }));
-    return [...this.events, ...moves].sort((a, b) => b.atMs - a.atMs).slice(0, MOST_EVENTS);
+    return [...this.events, ...moves].sort((a, b) => b.atMs - a.atMs).slice(0, MAX_EVENTS);
   }
 
   onView(view: ClusterView, atMs: number): void {
@@ -80,15 +80,15 @@ export class ClusterEvents {
     this.leaderTerm = term;
   }
 
-  private addMove(way: string, atMs: number): void {
-    const last = this.moves.find((move) => move.way === way && atMs - move.atMs < TOGETHER_MS);
+  private addMove(advice: string, atMs: number): void {
+    const last = this.moves.find((move) => move.advice === advice && atMs - move.atMs < TOGETHER_MS);
     const others = this.moves.filter((move) => move !== last);
-    this.moves = [...others, { way, atMs, places: 1 + (last?.places ?? 0) }].slice(-MOST_EVENTS);
+    this.moves = [...others, { advice, atMs, places: 1 + (last?.places ?? 0) }].slice(-MAX_EVENTS);
   }
 
   private add(event: ClusterEvent): void {
     this.events.push(event);
-    if (this.events.length > MOST_EVENTS) this.events.shift();
+    if (this.events.length > MAX_EVENTS) this.events.shift();
   }
 }
 

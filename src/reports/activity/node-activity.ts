@@ -119,7 +119,7 @@ export class SampleHistory {
       const [first] = samples;
       // The times of one sample differ slightly between reports.
       const fromMs =
-        first === undefined ? Infinity : first.endMs - first.lengthMs + Math.min(MOST_LATE_MS, first.lengthMs / 2);
+        first === undefined ? Infinity : first.endMs - first.lengthMs + Math.min(MAX_LATE_MS, first.lengthMs / 2);
       this.byNode.set(nodeId, [...(this.byNode.get(nodeId) ?? []).filter(({ endMs }) => endMs < fromMs), ...samples]);
     }
     for (const [nodeId, samples] of this.byNode) {
@@ -175,7 +175,7 @@ const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
 /** The length of the samples that are older than an hour. */
 const LONG_SPAN_MS = 300_000;
-const MOST_LATE_MS = 2_000;
+const MAX_LATE_MS = 2_000;
 
 /**
  * Keeps a day of samples, merging those older than an hour at the same boundaries on all nodes.
@@ -194,7 +194,7 @@ export function keptSamples(samples: readonly ActivitySample[], nowMs: number): 
 }
 
 /** Returns a sample's span. A sample that ends with a span belongs to it, even if it was taken slightly late. */
-const spanOf = (endMs: number): number => Math.ceil((endMs - MOST_LATE_MS) / LONG_SPAN_MS);
+const spanOf = (endMs: number): number => Math.ceil((endMs - MAX_LATE_MS) / LONG_SPAN_MS);
 
 function together(samples: readonly ActivitySample[]): ActivitySample {
   const last = samples.at(-1);

@@ -55,7 +55,7 @@ export function stateOf(report: ClusterReport, map: MapReport, n: number): Servi
   const zones = new Map(nodes.flatMap(({ nodeId, ecc }) => (ecc === undefined ? [] : [[nodeId, ecc.zone]])));
   const names = new Set(zones.values());
   // If each node has a zone of its own, the zones add no information.
-  const tellsMore = names.size > 1 && names.size < zones.size && !names.has('');
+  const isInformative = names.size > 1 && names.size < zones.size && !names.has('');
   const voters = nodes.filter(({ role }) => role === 'leader' || role === 'follower').map(({ nodeId }) => nodeId);
   const zoned = { zoneOf: (nodeId: string) => zones.get(nodeId), voters, votersNeeded: needed, isUp };
   return serviceState(map, n, leader !== undefined, {
@@ -66,6 +66,6 @@ export function stateOf(report: ClusterReport, map: MapReport, n: number): Servi
     votersNeeded: needed,
     lostGroups: lostGroups(report),
     isUp,
-    zonesMayFail: tellsMore ? zonesMayFail(map, zoned) : undefined,
+    zonesMayFail: isInformative ? zonesMayFail(map, zoned) : undefined,
   });
 }

@@ -11,7 +11,7 @@ import { aboutHost, joinCommand, replaceCommand } from './start-command.js';
 import { additionalWorkers, electorsUp } from './machines.js';
 import { mayRollBack, ROLL_BACK } from './write-guarantee.js';
 import { successorsOf } from './node-places.js';
-import { summary, waitingPlaces } from './sentences.js';
+import { summary, waitingSlots } from './sentences.js';
 import { describeProgress, progressEvent } from './recovery-events.js';
 
 export type StartCommand = (node: NodeReport, report: ClusterReport) => string;
@@ -47,17 +47,17 @@ export function explain(
     summary: summary(report),
     missing: [
       ...missing.filter(({ stage }) => stage !== 'starting').map(whatIsMissing),
-      ...whoDoesNotServe(missing),
+      ...describeNotServing(missing),
       ...(waiting.length === 0
         ? []
         : [`${waiting.join(', ')} ${waiting.length === 1 ? 'is' : 'are'} up, and cannot serve without more nodes`]),
-      ...(map === undefined ? [] : [...waitingPlaces(report), ...thinnestGroup(report, map)]),
+      ...(map === undefined ? [] : [...waitingSlots(report), ...thinnestGroup(report, map)]),
     ],
     underWay: missing.flatMap((node) => workInProgress(node, report)),
     order: missing.length === 0 ? [] : map === undefined ? RAFT_ORDER : ECC_ORDER,
     toDo: [
       ...advised.flatMap((node) => whatToDo(node, report, startCommand)),
-      ...(canElect(report) || !missing.some(({ stage }) => stage === 'down') ? [] : [ANEW]),
+      ...(canElect(report) || !missing.some(({ stage }) => stage === 'down') ? [] : [RECREATE_ADVICE]),
       ...decisions(report),
     ],
   };
@@ -98,7 +98,7 @@ const RAFT_ORDER = [
   'It becomes a voter once it has caught up. Only then does it count towards fault tolerance.',
 ];
 
-const ANEW =
+const RECREATE_ADVICE =
   'or, if a majority of the disks is permanently lost, no new node can be admitted: stop all nodes, remove ' +
   'their data directories, and start a new cluster';
 
@@ -111,11 +111,11 @@ function canElect(report: ClusterReport): boolean {
 const DOES_NOT_SERVE = 'is up, but not serving';
 
 /** Lists each reason once, with all the nodes that it keeps from serving. */
-function whoDoesNotServe(missing: readonly RecoveringNode[]): readonly string[] {
+function describeNotServing(missing: readonly RecoveringNode[]): readonly string[] {
   const starting = missing.filter(({ stage }) => stage === 'starting');
-  return [...new Set(starting.map(({ reason }) => reason))].map((told) => {
-    const names = starting.filter(({ reason }) => reason === told).map(({ nodeId }) => nodeId);
-    return `${names.join(', ')} ${names.length === 1 ? DOES_NOT_SERVE : 'are up, but not serving'}: ${told}`;
+  return [...new Set(starting.map(({ reason }) => reason))].map((explained) => {
+    const names = starting.filter(({ reason }) => reason === explained).map(({ nodeId }) => nodeId);
+    return `${names.join(', ')} ${names.length === 1 ? DOES_NOT_SERVE : 'are up, but not serving'}: ${explained}`;
   });
 }
 
@@ -266,12 +266,12 @@ function decisions(report: ClusterReport): readonly string[] {
 
 /** Describes how close the least redundant group is to failing. */
 function thinnestGroup({ nodes }: ClusterReport, { k, groups }: MapReport): readonly string[] {
-  const lives = new Map(nodes.map(({ nodeId, ecc }) => [nodeId, ecc?.incarnation]));
+  const incarnations = new Map(nodes.map(({ nodeId, ecc }) => [nodeId, ecc?.incarnation]));
   const counts = groups.map(({ id, positions }) => ({
     id,
     size: positions.length,
     inSync: positions.filter(
-      ({ state, holder, incarnation }) => state === 'in-sync' && lives.get(holder) === incarnation,
+      ({ state, holder, incarnation }) => state === 'in-sync' && incarnations.get(holder) === incarnation,
     ).length,
   }));
   const worst = counts.toSorted((a, b) => a.inSync - b.inSync)[0];

@@ -36,7 +36,7 @@ const SLOWER_THAN_OTHERS = 4;
 const HOT_SHARE = 0.2;
 /** A key with a lower request rate causes no trouble. */
 const HOT_PER_SECOND = 100;
-const LEAST_FREE = 0.05;
+const MIN_FREE = 0.05;
 
 export function findingsOf(
   report: ClusterReport,
@@ -71,18 +71,18 @@ function slowNodes(nodes: readonly NodeLoad[], isWhole: boolean): readonly Findi
   const up = nodes.filter((node) => node.up);
   return up.flatMap((node) => {
     const others = up.filter((other) => other !== node);
-    const late = outstanding(node, others, leastLateMs, 'had an event-loop lag of');
+    const late = outstanding(node, others, minLagMs, 'had an event-loop lag of');
     const waits = outstanding(node, others, ({ leastAnswerMs }) => leastAnswerMs, 'had a peer round-trip time of');
     if (late === undefined && waits === undefined) return [];
     const text = `${node.nodeId} has been slow for a minute: it ${late ?? waits}.`;
-    const look = 'check its machine for other users of CPU time or memory, and check its network: top';
+    const advice = 'check its machine for other users of CPU time or memory, and check its network: top';
     const restart = `or restart it while the other nodes serve: dcache cluster restart ${node.nodeId}`;
-    return [{ severity: 'hint', text, toDo: isWhole ? [look, restart] : [look] }];
+    return [{ severity: 'hint', text, toDo: isWhole ? [advice, restart] : [advice] }];
   });
 }
 
 /** Returns the smallest event-loop lag of the last minute, or 0 unless the whole minute is known. */
-function leastLateMs({ timeline: { endMs, lateMs } }: NodeLoad): number {
+function minLagMs({ timeline: { endMs, lateMs } }: NodeLoad): number {
   const sinceMs = (endMs.at(-1) ?? 0) - LASTING_MS;
   if ((endMs[0] ?? Infinity) > sinceMs) return 0;
   return Math.min(...lateMs.filter((_, i) => (endMs[i] ?? 0) > sinceMs).map((ms) => ms ?? 0));
@@ -105,7 +105,7 @@ function outstanding(
 }
 
 function fullNodes(nodes: readonly NodeLoad[]): readonly Finding[] {
-  const full = nodes.filter(({ up, capBytes, freeBytes }) => up && capBytes > 0 && freeBytes < LEAST_FREE * capBytes);
+  const full = nodes.filter(({ up, capBytes, freeBytes }) => up && capBytes > 0 && freeBytes < MIN_FREE * capBytes);
   if (full.length === 0) return [];
   const names = full.map(({ nodeId }) => nodeId).join(', ');
   const text =

@@ -25,13 +25,14 @@ export function partOf({ map, nodes }: ClusterReport, nodeId: string): NodePart 
 
 /** Returns the number of shard positions that these nodes hold. */
 export function placesLeft(report: ClusterReport, ...nodeIds: readonly string[]): number {
-  return placesOfGroups(report).flatMap(({ holders }) => holders.filter((holder) => nodeIds.includes(holder))).length;
+  return positionsOfGroups(report).flatMap(({ holders }) => holders.filter((holder) => nodeIds.includes(holder)))
+    .length;
 }
 
 /** Returns the nodes that now hold the shard positions that this node held before. */
 export function takersOf(before: ClusterReport, after: ClusterReport, nodeId: string): readonly string[] {
-  const now = placesOfGroups(after);
-  return placesOfGroups(before).flatMap(({ id, holders }) => {
+  const now = positionsOfGroups(after);
+  return positionsOfGroups(before).flatMap(({ id, holders }) => {
     const taker = now[id]?.holders[holders.indexOf(nodeId)];
     return taker === undefined || taker === nodeId ? [] : taker;
   });
@@ -52,7 +53,7 @@ export interface Successors {
  * cluster/placement/replacement-plan.ts chooses them.
  */
 export function successorsOf(report: ClusterReport, ...nodeIds: readonly string[]): Successors {
-  const groups = placesOfGroups(report);
+  const groups = positionsOfGroups(report);
   const others = report.nodes.filter((node) => node.up && !nodeIds.includes(node.nodeId));
   const zones = new Map(others.map((node) => [node.nodeId, node.ecc?.zone ?? '']));
   const zoneOf = (other: string): string => zones.get(other) ?? '';
@@ -62,17 +63,17 @@ export function successorsOf(report: ClusterReport, ...nodeIds: readonly string[
     takersAmong(others, report),
     zoneOf,
   );
-  const isAnybodyOutside = ({ group }: { readonly group: number }): boolean =>
+  const hasOutsideNode = ({ group }: { readonly group: number }): boolean =>
     others.some((other) => groups[group]?.holders.includes(other.nodeId) === false);
-  const waiting = countsPlaces(report) ? allotted.filter(({ by }) => by === undefined).filter(isAnybodyOutside) : [];
+  const waiting = countsPositions(report) ? allotted.filter(({ by }) => by === undefined).filter(hasOutsideNode) : [];
   return { nodes: [...new Set(allotted.flatMap(({ by }) => by ?? []))], withoutRoom: waiting.length };
 }
 
-function placesOfGroups({ map }: ClusterReport): readonly GroupPositions<string>[] {
+function positionsOfGroups({ map }: ClusterReport): readonly GroupPositions<string>[] {
   return (map?.groups ?? []).map(({ id, positions }) => ({ id, holders: positions.map(({ holder }) => holder) }));
 }
 
-function countsPlaces({ clusterVersion }: ClusterReport): boolean {
+function countsPositions({ clusterVersion }: ClusterReport): boolean {
   return featuresOf(clusterVersion).placementByCapacity;
 }
 
@@ -81,8 +82,8 @@ function countsPlaces({ clusterVersion }: ClusterReport): boolean {
  * counts positions, one node that has none takes them all.
  */
 function takersAmong(nodes: readonly NodeReport[], report: ClusterReport): ReadonlyMap<string, number> {
-  if (countsPlaces(report)) return new Map(nodes.map(({ nodeId, ecc }) => [nodeId, shardCapacity(ecc)]));
-  const held = shardPositionsHeld(placesOfGroups(report));
+  if (countsPositions(report)) return new Map(nodes.map(({ nodeId, ecc }) => [nodeId, shardCapacity(ecc)]));
+  const held = shardPositionsHeld(positionsOfGroups(report));
   const [spare] = nodes
     .map(({ nodeId }) => nodeId)
     .filter((nodeId) => !held.has(nodeId))

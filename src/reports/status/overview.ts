@@ -25,7 +25,7 @@ import { totalResidentBytes } from '../resident.js';
 import { findingsOf, type Finding } from './findings.js';
 import { partOf } from './node-places.js';
 import { healthOf, isServing, type HealthState } from './health.js';
-import { recoveryLines, summary, waitingPlaces } from './sentences.js';
+import { recoveryLines, summary, waitingSlots } from './sentences.js';
 
 export interface Overview {
   /** The time of the overview, in ms since the Unix epoch. */
@@ -133,12 +133,12 @@ export const SPAN_MS = 5_000;
 /** The age up to which a sample counts as current. */
 const NOW_MS = 3 * SPAN_MS;
 /** Keys with a smaller share of the requests are not listed as hot. */
-const LEAST_SHARE = 0.01;
+const MIN_SHARE = 0.01;
 /** The minimum request rate of a hot key. With almost no traffic, every key would otherwise qualify. */
-const LEAST_PER_SECOND = 1;
+const MIN_PER_SECOND = 1;
 /** The number of spans over which hot keys are counted. */
 export const BUSY_SPANS = 4;
-const MOST_ROWS = 20;
+const MAX_ROWS = 20;
 /** The longest key shown, in characters. A longer one would push the figures out of view. */
 const LONGEST_KEY = 120;
 /** The history that findings need: a minute, plus the span in which it begins. */
@@ -156,7 +156,7 @@ export function overviewOf(
   whole: (text: string) => string = (text) => text,
   history: readonly NodeSamples[] = activity,
 ): Overview {
-  const busiest = hottestOf(activity).slice(0, MOST_ROWS);
+  const busiest = hottestOf(activity).slice(0, MAX_ROWS);
   const now = nowOf(activity, atMs);
   const perSecond = now.readsPerSecond + now.writesPerSecond;
   const nodes = report.nodes.map((node) => nodeOverview(node, report, activity, atMs));
@@ -165,7 +165,7 @@ export function overviewOf(
       const rate = (1000 * requests) / (BUSY_SPANS * SPAN_MS);
       return { key: shownKey(key), perSecond: rate, share: rate / Math.max(perSecond, rate) };
     })
-    .filter(({ share, perSecond: rate }) => share >= LEAST_SHARE && rate >= LEAST_PER_SECOND);
+    .filter(({ share, perSecond: rate }) => share >= MIN_SHARE && rate >= MIN_PER_SECOND);
   return {
     atMs,
     mode: report.mode,
@@ -176,7 +176,7 @@ export function overviewOf(
       ...finding,
       toDo: finding.toDo.map((sentence) => whole(sentence)),
     })),
-    recovery: [...recoveryLines(report.nodes), ...waitingPlaces(report)].map((line) => whole(line)),
+    recovery: [...recoveryLines(report.nodes), ...waitingSlots(report)].map((line) => whole(line)),
     now,
     total: totalOf(report),
     nodes,
@@ -184,19 +184,19 @@ export function overviewOf(
     timeline: timelineOf(momentsOf(history, SPAN_MS, report.mode === 'raft'), SUMS),
     busiest: busy,
     spanning: hottestOf(activity, 'spanning')
-      .slice(0, MOST_ROWS)
+      .slice(0, MAX_ROWS)
       .map(({ key, requests }) => ({ key: shownKey(key), perSecond: (1000 * requests) / (BUSY_SPANS * SPAN_MS) })),
     largest: largestOf(activity)
-      .slice(0, MOST_ROWS)
+      .slice(0, MAX_ROWS)
       .map(({ key, valueBytes }) => ({ key: shownKey(key), bytes: valueBytes })),
     slow: slowestFirst(activity)
-      .slice(0, MOST_ROWS)
+      .slice(0, MAX_ROWS)
       .map(({ key, nodeId, atMs: answeredAtMs, ms, type, code, from, clientName }) => {
         const client = legible(clientName ? `${from} ${clientName}` : from, LONGEST_KEY);
         return { nodeId, atMs: answeredAtMs, ms, type, code, client, key: key.length === 0 ? '' : shownKey(key) };
       }),
-    clients: clientsOf(activity).slice(0, MOST_ROWS),
-    events: eventsTogether(activity.map(({ events }) => events)).slice(0, MOST_ROWS),
+    clients: clientsOf(activity).slice(0, MAX_ROWS),
+    events: eventsTogether(activity.map(({ events }) => events)).slice(0, MAX_ROWS),
   };
 }
 

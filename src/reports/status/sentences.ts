@@ -34,9 +34,9 @@ function describeCluster(report: ClusterReport): string {
  * Returns lines such as "n2 does not serve: this node cannot take part: ...", omitting what the summary already says.
  */
 export function obstacles(report: ClusterReport): readonly string[] {
-  const told = summary(report);
+  const sentence = summary(report);
   return report.nodes
-    .filter(({ up, notServing }) => up && notServing !== '' && !told.includes(notServing))
+    .filter(({ up, notServing }) => up && notServing !== '' && !sentence.includes(notServing))
     .map(({ nodeId, notServing }) => `${nodeId} is not serving: ${notServing}`);
 }
 
@@ -60,12 +60,12 @@ export function recoveryLines(nodes: readonly NodeReport[]): readonly string[] {
       `dcache cluster config maxmemory SIZE, or delete keys; ${again}`
     );
   });
-  const refilling = recoveryProgress(nodes).map((progress) => {
+  const resyncing = recoveryProgress(nodes).map((progress) => {
     const { nodeId, doneBytes, totalBytes } = progress;
     const percent = totalBytes === 0 ? 100 : Math.floor((100 * doneBytes) / totalBytes);
     return `${nodeId} is resyncing: ${percent}%, ${describeResync(progress)}`;
   });
-  return [...refilling, ...cannot];
+  return [...resyncing, ...cannot];
 }
 
 /** The reason given while a node is still loading its values. */
@@ -111,17 +111,19 @@ export function undoneSentence({ map }: ClusterReport): string | undefined {
  * Returns messages such as "2 places of n3 wait: no other node has room for them under its --max-memory", one for each
  * node that was removed or would be if it stayed down.
  */
-export function waitingPlaces(report: ClusterReport): readonly string[] {
+export function waitingSlots(report: ClusterReport): readonly string[] {
   const down = report.nodes.filter(({ up }) => !up).map(({ nodeId }) => nodeId);
   return [...down, ...removedHolders(report)].flatMap((nodeId) => {
     const { withoutRoom } = successorsOf(report, nodeId);
     if (withoutRoom === 0) return [];
-    const [places, wait, them] =
+    const [positions, wait, them] =
       withoutRoom === 1
         ? ['a shard position', 'is unassigned', 'it']
         : [`${withoutRoom} shard positions`, 'are unassigned', 'them'];
     const when = down.includes(nodeId) ? `if ${nodeId} stays down, ` : '';
-    return [`${when}${places} of ${nodeId} ${wait}: no other node has free memory for ${them} under its --max-memory`];
+    return [
+      `${when}${positions} of ${nodeId} ${wait}: no other node has free memory for ${them} under its --max-memory`,
+    ];
   });
 }
 

@@ -102,6 +102,6 @@ function flagsOf(nodes: readonly NodeReport[]): string {
 /** Returns a node count large enough to include an existing node, since the first ones may have been removed. */
 function defaultNodeCount(nodes: readonly NodeReport[]): number {
   const { ecc } = nodes.find(({ up }) => up) ?? nodes[0] ?? {};
-  const places = nodes.map(({ nodeId }) => nodeNumberOf(nodeId) ?? 0);
-  return Math.max(ecc === undefined ? 1 : ecc.k + ecc.m, ...places);
+  const numbers = nodes.map(({ nodeId }) => nodeNumberOf(nodeId) ?? 0);
+  return Math.max(ecc === undefined ? 1 : ecc.k + ecc.m, ...numbers);
 }

@@ -18,7 +18,7 @@ const COMMANDS = [
 ].join('|');
 /** Matches a command. A path before the program's name was put there deliberately and takes precedence. */
 const COMMAND = new RegExp(`(?<=^|[\\s\`(])((?:'[^'\\n]*/|[^\\s\`'(]*/)?dcache'?) (${COMMANDS})\\b`, 'g');
-const MOST_ENDPOINTS = 3;
+const MAX_ENDPOINTS = 3;
 
 export function typedBy({ program, flags }: ConnectionArguments, text: string): string {
   return text.replace(COMMAND, (_, name: string, command: string) => {
@@ -35,5 +35,5 @@ export function endpointsFlag(nodes: readonly Pick<NodeReport, 'nodeId' | 'up' |
   if (basePort !== undefined && addresses.some((address) => defaultEndpoints(basePort).includes(address))) {
     return ` --base-port ${basePort}`;
   }
-  return ` --endpoints ${quoted(addresses.slice(0, MOST_ENDPOINTS).join(','))}`;
+  return ` --endpoints ${quoted(addresses.slice(0, MAX_ENDPOINTS).join(','))}`;
 }

@@ -37,7 +37,7 @@ const FIRST_BAN_MS = 10_000;
 const LONGEST_BAN_MS = 320_000;
 
 /** The maximum number of one holder's reads that wait for a change to their key. */
-const MOST_PUT_OFF = 1_024;
+const MAX_DEFERRED = 1_024;
 
 interface Sent {
   readonly atMs: number;
@@ -104,11 +104,11 @@ export class NearSession implements Holder {
     const recall = untilMs > atMs ? new Invalidation() : undefined;
     send({ type: 'recall', partition, tag });
     this.sent.set(this.answered + this.sent.size, { atMs, recall, untilMs });
-    if (recall !== undefined) this.lookAt(untilMs, atMs);
+    if (recall !== undefined) this.scheduleCheck(untilMs, atMs);
     return recall;
   }
 
-  private lookAt(atMs: number, nowMs: number): void {
+  private scheduleCheck(atMs: number, nowMs: number): void {
     if (atMs >= (this.timer?.atMs ?? Infinity)) return;
     this.timer?.cancel();
     this.timer = { atMs, cancel: this.deps.scheduler.after(Math.ceil(atMs - nowMs), () => this.endOverdue()) };
@@ -123,7 +123,7 @@ export class NearSession implements Holder {
       if (sent.untilMs <= nowMs) this.finish(sent, nowMs);
       else if (sent.recall !== undefined) nextMs = Math.min(nextMs, sent.untilMs);
     }
-    this.lookAt(nextMs, nowMs);
+    this.scheduleCheck(nextMs, nowMs);
   }
 
   private finish({ atMs, recall }: Sent, nowMs: number): void {
@@ -149,7 +149,7 @@ export class NearSession implements Holder {
       putOff.waiting--;
       if (!this.isGone) deps.send({ type: 'late', number, answer: this.answerTo(key) });
     };
-    if (putOff.waiting >= MOST_PUT_OFF || !deps.whenSettled(key, answer)) return false;
+    if (putOff.waiting >= MAX_DEFERRED || !deps.whenSettled(key, answer)) return false;
     putOff.count++;
     putOff.waiting++;
     return true;

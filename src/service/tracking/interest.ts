@@ -22,7 +22,7 @@ export interface InterestChange {
  */
 export type Invalidate = (keys: readonly Uint8Array[]) => Promise<unknown>;
 
-const PATIENCE_MS = 330;
+const MAX_WAIT_MS = 330;
 
 interface Batch {
   /** Undefined means all keys. */
@@ -73,14 +73,14 @@ export class Interest {
     onChanged: (key, isAnnounced) => {
       if (isAnnounced === true) return undefined;
       this.forget(key);
-      return key !== undefined && this.hasPrefix(key) ? undefined : this.tell(key);
+      return key !== undefined && this.hasPrefix(key) ? undefined : this.notify(key);
     },
   };
 
   private readonly ofPrefixes: KeyWatcher = {
     takers: 0,
     onChanged: (key, isAnnounced) =>
-      isAnnounced !== true && (key === undefined || this.hasPrefix(key)) ? this.tell(key) : undefined,
+      isAnnounced !== true && (key === undefined || this.hasPrefix(key)) ? this.notify(key) : undefined,
   };
 
   private hasPrefix(key: Uint8Array): boolean {
@@ -96,7 +96,7 @@ export class Interest {
     }
   }
 
-  private tell(key: Uint8Array | undefined): Invalidation | undefined {
+  private notify(key: Uint8Array | undefined): Invalidation | undefined {
     const batch = this.batch ?? { keys: [], recall: new Invalidation() };
     if (this.batch === undefined) this.scheduler.soon(() => void this.send(batch));
     this.batch = batch;
@@ -107,7 +107,7 @@ export class Interest {
 
   private async send({ keys = [], recall }: Batch): Promise<void> {
     this.batch = undefined;
-    const cancel = this.scheduler.after(PATIENCE_MS, () => {
+    const cancel = this.scheduler.after(MAX_WAIT_MS, () => {
       this.overdue++;
       recall.end();
     });

@@ -28,7 +28,7 @@ export interface TrackedKeysDeps {
    * Sends a change to a node, and resolves with whether the node has applied it. Changes sent to one node arrive in
    * order.
    */
-  readonly tell: (address: string, change: InterestChange) => Promise<boolean>;
+  readonly announce: (address: string, change: InterestChange) => Promise<boolean>;
   readonly scheduler: Scheduler;
 }
 
@@ -51,7 +51,7 @@ export class TrackedKeys {
   /** The tracked keys, oldest first. */
   private readonly keys = new Map<string, Tracked>();
   /** The nodes that have been sent the prefixes. */
-  private told: readonly string[] = [];
+  private announced: readonly string[] = [];
   private knownTopology: Topology | undefined;
   private isRepeatDue = false;
 
@@ -116,7 +116,7 @@ export class TrackedKeys {
     if (this.keys.size >= LIMITS.maxTrackedKeys) this.dropOldest();
     const bytes = fromLatin1(key);
     const address = leaderOfKey(this.topology, bytes);
-    const known = this.deps.tell(address, { type: 'track', names: [bytes] }).then((isKnown) => {
+    const known = this.deps.announce(address, { type: 'track', names: [bytes] }).then((isKnown) => {
       tracked.known = undefined;
       if (!isKnown) this.invalidate([key]);
     });
@@ -143,7 +143,7 @@ export class TrackedKeys {
   private untrack(keys: readonly string[]): ReadonlyMap<Tracker, string[]> {
     const byAddress = new Map<string, Uint8Array[]>();
     for (const key of keys) addTo(byAddress, this.keys.get(key)?.address ?? '', fromLatin1(key));
-    for (const [address, names] of byAddress) void this.deps.tell(address, { type: 'untrack', names });
+    for (const [address, names] of byAddress) void this.deps.announce(address, { type: 'untrack', names });
     return this.take(keys);
   }
 
@@ -180,13 +180,13 @@ export class TrackedKeys {
   }
 
   private async publishPrefixes(): Promise<void> {
-    const { tell, scheduler } = this.deps;
+    const { announce, scheduler } = this.deps;
     const { leaders } = this;
     const names = [...new Set([...this.broad].flatMap(({ prefixes }) => prefixes))].map(fromLatin1);
-    for (const address of this.told)
-      if (!leaders.includes(address)) void tell(address, { type: 'prefixes', names: [] });
-    this.told = leaders;
-    const answers = await Promise.all(leaders.map((address) => tell(address, { type: 'prefixes', names })));
+    for (const address of this.announced)
+      if (!leaders.includes(address)) void announce(address, { type: 'prefixes', names: [] });
+    this.announced = leaders;
+    const answers = await Promise.all(leaders.map((address) => announce(address, { type: 'prefixes', names })));
     if (answers.every(Boolean) || this.broad.size === 0 || this.isRepeatDue) return;
     this.isRepeatDue = true;
     scheduler.after(PAUSE_MS, () => {

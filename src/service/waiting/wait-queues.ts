@@ -56,7 +56,7 @@ export interface WaitQueueOwner {
  * The timeout for a wake-up. A node that takes longer may be hung, and its clients are skipped until it sends
  * something.
  */
-const TURN_MS = 1_000;
+const SLICE_MS = 1_000;
 /** The time within which all nodes learn of a failover. */
 const GATHERING_MS = 100;
 
@@ -97,34 +97,34 @@ export class WaitQueues {
 
   /** Opens the queues for another node's link, or for this node. `close` removes all waiters that joined through it. */
   open(): WaitQueueOwner & { close(): void } {
-    const places = new Map<number, QueueEntry>();
+    const entries = new Map<number, QueueEntry>();
     const from = { isLate: false };
     const onHeard = (): void => {
       if (!from.isLate) return;
       from.isLate = false;
-      for (const { line } of places.values()) line.wakeSoon();
+      for (const { line } of entries.values()) line.wakeSoon();
     };
     const leave = (id: number): void => {
-      const place = places.get(id);
-      places.delete(id);
-      place?.line.remove(place);
+      const entry = entries.get(id);
+      entries.delete(id);
+      entry?.line.remove(entry);
       onHeard();
     };
     const join = (ticket: Ticket): Promise<Turn> =>
       new Promise((call) => {
-        const known = places.get(ticket.id);
+        const known = entries.get(ticket.id);
         const { sinceMs, reserves } = ticket;
         const joinedAtMs = this.scheduler.nowMs();
-        const place = known ?? { line: this.lineFor(ticket), sinceMs, joinedAtMs, reserves, from, call };
-        place.call = call;
-        places.set(ticket.id, place);
-        if (known === undefined) place.line.add(place, ticket.isBack);
-        else place.line.onFoundNothing(place);
+        const entry = known ?? { line: this.lineFor(ticket), sinceMs, joinedAtMs, reserves, from, call };
+        entry.call = call;
+        entries.set(ticket.id, entry);
+        if (known === undefined) entry.line.add(entry, ticket.isBack);
+        else entry.line.onFoundNothing(entry);
         onHeard();
       });
     const untilTurn = (ticket: Ticket): Promise<Turn> =>
       ticket.kind === PUSHER ? this.untilServed(ticket.key) : join(ticket);
-    return { untilTurn, leave, close: () => [...places.keys()].forEach(leave) };
+    return { untilTurn, leave, close: () => [...entries.keys()].forEach(leave) };
   }
 
   private async untilServed(key: Uint8Array): Promise<Turn> {
@@ -162,17 +162,17 @@ class Line implements KeyWatcher {
   private readonly onAdvanced: () => void;
   private readonly onEmpty: () => void;
   /** The waiters, longest-waiting first. */
-  private readonly places: QueueEntry[] = [];
+  private readonly entries: QueueEntry[] = [];
   /** Whether the key may hold elements that no waiter has tried to take. */
   private isDue = false;
   /** What the last change has left of the key. It also counts as absent once a wake-up has found nothing since. */
   private state: KeyState = 'unknown';
   private isAdvanceScheduled = false;
   /**
-   * What the queue waits for before the next wake-up: the woken client's attempt or, if `place` is undefined, clients
+   * What the queue waits for before the next wake-up: the woken client's attempt or, if `entry` is undefined, clients
    * that are still rejoining.
    */
-  private hold: { readonly place: QueueEntry | undefined; readonly cancel: () => void } | undefined;
+  private hold: { readonly entry: QueueEntry | undefined; readonly cancel: () => void } | undefined;
   /** The number of wake-ups so far. */
   private turns = 0;
   private readonly pushes = new Set<HeldPush>();
@@ -185,12 +185,12 @@ class Line implements KeyWatcher {
   }
 
   get takers(): number {
-    return this.takes ? this.places.length : 0;
+    return this.takes ? this.entries.length : 0;
   }
 
   reservedMs(isPushing: boolean): number | undefined {
     if (this.state === 'absent' && !isPushing) return undefined;
-    const first = this.places.find((place) => place === this.hold?.place || canBeWoken(place));
+    const first = this.entries.find((entry) => entry === this.hold?.entry || canBeWoken(entry));
     return first?.reserves === undefined ? undefined : this.scheduler.nowMs() - first.joinedAtMs;
   }
 
@@ -209,25 +209,25 @@ class Line implements KeyWatcher {
     });
   }
 
-  add(place: QueueEntry, isBack: boolean): void {
-    const { places } = this;
-    if (isBack && this.takes && places.length === 0) this.holdFor(undefined, GATHERING_MS);
-    places.splice(places.findLastIndex(({ sinceMs }) => sinceMs <= place.sinceMs) + 1, 0, place);
+  add(entry: QueueEntry, isBack: boolean): void {
+    const { entries } = this;
+    if (isBack && this.takes && entries.length === 0) this.holdFor(undefined, GATHERING_MS);
+    entries.splice(entries.findLastIndex(({ sinceMs }) => sinceMs <= entry.sinceMs) + 1, 0, entry);
     // A change since the client's own attempt has woken no waiter.
     this.wakeSoon();
   }
 
   /** Resolves when the key has been emptied, or each of the present waiters has been woken. */
   holdPush(): Promise<void> | undefined {
-    const { turns, places, pushes } = this;
+    const { turns, entries, pushes } = this;
     if (pushes.size === MAX_HELD_PUSHES) return undefined;
     // A cross-partition transaction may be answered before it changes the key, but has made its state unknown.
     this.wakeSoon();
-    return new Promise((release) => pushes.add({ firstTurn: turns + 1, lastTurn: turns + places.length, release }));
+    return new Promise((release) => pushes.add({ firstTurn: turns + 1, lastTurn: turns + entries.length, release }));
   }
 
-  onFoundNothing(place: QueueEntry): void {
-    if (this.hold?.place === place) {
+  onFoundNothing(entry: QueueEntry): void {
+    if (this.hold?.entry === entry) {
       this.endHold();
       if (!this.isDue) this.state = 'absent';
       this.releasePushes(({ firstTurn }) => firstTurn <= this.turns);
@@ -235,41 +235,41 @@ class Line implements KeyWatcher {
     this.advance();
   }
 
-  remove(place: QueueEntry): void {
-    this.places.splice(this.places.indexOf(place), 1);
-    place.call?.('left');
-    if (this.places.length === 0) {
+  remove(entry: QueueEntry): void {
+    this.entries.splice(this.entries.indexOf(entry), 1);
+    entry.call?.('left');
+    if (this.entries.length === 0) {
       this.endHold();
       this.onEmpty();
       this.wakeSoon();
-    } else if (this.hold?.place === place) this.passOn();
+    } else if (this.hold?.entry === entry) this.passOn();
   }
 
   private advance(): void {
     this.maybeWakeWaiter();
-    if (this.state === 'absent' && this.hold?.place?.reserves === 'pop') this.releasePushes(() => true);
+    if (this.state === 'absent' && this.hold?.entry?.reserves === 'pop') this.releasePushes(() => true);
     this.onAdvanced();
   }
 
   private maybeWakeWaiter(): void {
     if (!this.isDue || this.hold !== undefined) return;
-    const place = this.places.find(canBeWoken);
+    const entry = this.entries.find(canBeWoken);
     // The consumers of a stream are also woken when it is deleted.
-    if (place === undefined || (this.state === 'absent' && place.reserves !== undefined))
+    if (entry === undefined || (this.state === 'absent' && entry.reserves !== undefined))
       return this.releasePushes(() => true);
     this.turns++;
     this.isDue = false;
-    this.holdFor(place, TURN_MS);
-    place.call?.(this.state === 'present' ? 'present' : 'unknown');
-    place.call = undefined;
+    this.holdFor(entry, SLICE_MS);
+    entry.call?.(this.state === 'present' ? 'present' : 'unknown');
+    entry.call = undefined;
   }
 
-  private holdFor(place: QueueEntry | undefined, ms: number): void {
+  private holdFor(entry: QueueEntry | undefined, ms: number): void {
     const cancel = this.scheduler.after(ms, () => {
-      if (place !== undefined) place.from.isLate = true;
+      if (entry !== undefined) entry.from.isLate = true;
       this.passOn();
     });
-    this.hold = { place, cancel };
+    this.hold = { entry, cancel };
   }
 
   /** Wakes the next waiter, since no waiter has reported that the key is empty. */

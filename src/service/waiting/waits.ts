@@ -120,11 +120,11 @@ export class Waits {
   private join(wait: Wait<unknown>, wanted: Omit<Ticket, 'id'>): Stand {
     const ticket = { ...wanted, id: ++this.lastId };
     const stand: Stand = { wait, ticket, address: this.leaderOf(ticket.key), keeper: undefined, isOver: false };
-    void this.standInLine(stand);
+    void this.enqueue(stand);
     return stand;
   }
 
-  private async standInLine(stand: Stand): Promise<void> {
+  private async enqueue(stand: Stand): Promise<void> {
     let { ticket } = stand;
     for (let pauses = 0; !stand.isOver;) {
       stand.keeper = this.deps.keeperAt(stand.address);

@@ -156,7 +156,7 @@ export interface StoreKeys extends ValueKeys {
   /**
    * Removes an expired key before a request is answered, and also a hash that has lost the part that the request needs.
    */
-  dropOver(request: KeyRequest): void;
+  dropExpiredKeysOf(request: KeyRequest): void;
   /** Executes one request of a transaction. */
   part(request: KeyRequest): KeyReply;
 }

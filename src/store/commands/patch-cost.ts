@@ -7,7 +7,7 @@ import { LIMITS } from '../../base/limits.js';
 import { type KeyRequest, rejected, type Rejection } from '../requests.js';
 import { Extents, pageBytesAt, pageBytesOf, pagesBetween } from '../segments/extents.js';
 import { HEAD_VALUE_BYTES } from '../segments/fragments.js';
-import { HEAD_BYTES_A_FRAGMENT, patchOf } from '../segments/patches.js';
+import { HEAD_BYTES_PER_FRAGMENT, patchOf } from '../segments/patches.js';
 import { RECORD_HEAD, recordBytes } from '../segments/record.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 
@@ -70,7 +70,7 @@ function addCost(
   if (isThere && !isLarge && !entry.isHash) addPages(entry.valueBytes, true);
   const extents = (isLarge ? Extents.of(partition, partition.found) : undefined) ?? new Extents(layout);
   for (const request of before) if (request.type === 'set') addPages(request.value.length, false);
-  const headBytes = (extents.length + 8) * HEAD_BYTES_A_FRAGMENT;
+  const headBytes = (extents.length + 8) * HEAD_BYTES_PER_FRAGMENT;
   const divided = new Set<number>();
   let length = before.length === 0 ? extents.valueBytes : 0;
   cost.growth += headBytes;
@@ -95,6 +95,6 @@ function addCost(
 /** Returns the refusal for patches that do not fit in one log entry, or undefined if they do. */
 export function patchRefusal({ bytes }: PatchCost): Rejection | undefined {
   if (bytes <= LIMITS.maxPatchBytes) return undefined;
-  const told = `the transaction may write ${bytes} bytes of string pages, at most ${LIMITS.maxPatchBytes} are allowed`;
-  return rejected('VALUE_TOO_LARGE', `${told}; nothing was changed`);
+  const message = `the transaction may write ${bytes} bytes of string pages, at most ${LIMITS.maxPatchBytes} are allowed`;
+  return rejected('VALUE_TOO_LARGE', `${message}; nothing was changed`);
 }

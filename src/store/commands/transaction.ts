@@ -26,7 +26,7 @@ const KIND_AT_INDEX = 21;
 const KIND_WITH_RESERVE = 22;
 
 /** So many pages or buckets of the usual sizes stay below `maxHashChangeBytes`. */
-const MOST_UNPRICED_FIELDS = 4096;
+const MAX_UNPRICED_FIELDS = 4096;
 
 export const transaction = {
   kinds: [KIND, KIND_AT_INDEX, KIND_WITH_RESERVE],
@@ -44,11 +44,11 @@ export const transaction = {
     const bytes = requestBytes(request);
     if (bytes <= LIMITS.maxTransactionBytes || isStaged(request)) return;
     // The sender of a program has checked its arguments (redis/fallback/program-retries.ts).
-    const most =
+    const max =
       isLongScript(request) || isMessage(request) ? atomicLimit(LIMITS.maxFieldBytes) : atomicLimitOf(requests);
-    if (bytes <= most) return;
-    const told = `the transaction has ${bytes} bytes, at most ${most} are allowed`;
-    throw new DcacheError('VALUE_TOO_LARGE', `${told}; nothing was changed`);
+    if (bytes <= max) return;
+    const message = `the transaction has ${bytes} bytes, at most ${max} are allowed`;
+    throw new DcacheError('VALUE_TOO_LARGE', `${message}; nothing was changed`);
   },
   isOfVersion2: () => true,
   /** Either refuses the whole transaction or executes it to the end. */
@@ -57,7 +57,7 @@ export const transaction = {
     const bytesOf = (key: Uint8Array): number | undefined =>
       keys.find(key) === undefined ? undefined : keys.segments.entry.valueBytes;
     for (const { key } of unchanged) keys.dropExpired(key);
-    for (const request of requests) keys.dropOver(request);
+    for (const request of requests) keys.dropExpiredKeysOf(request);
     const patches = costOfPatches(keys.segments, requests);
     const refusal =
       patchRefusal(patches) ?? transactionRefusal(patches.others, bytesOf, keys.segments.cap.hasLargeElements);
@@ -66,22 +66,22 @@ export const transaction = {
     if (answered > LIMITS.maxTransactionBytes) return tooMuch(`return ${answered} bytes`);
     const { bytes, growth, overflowBytes } = costOfRuns(keys.segments, needsDryRun(keys, requests) ? requests : []);
     if (bytes - overflowBytes > LIMITS.maxHashChangeBytes || bytes > LIMITS.maxLargeChangeBytes) {
-      const told = `the transaction may write ${bytes} bytes of hash buckets, at most ${LIMITS.maxHashChangeBytes} are allowed`;
-      return rejected('VALUE_TOO_LARGE', `${told}; nothing was changed`);
+      const message = `the transaction may write ${bytes} bytes of hash buckets, at most ${LIMITS.maxHashChangeBytes} are allowed`;
+      return rejected('VALUE_TOO_LARGE', `${message}; nothing was changed`);
     }
     // Memory is reclaimed before the versions are compared, because a checked key may be evicted.
-    const { cap, room } = keys.segments;
+    const { cap, allocator } = keys.segments;
     if (cap.isLimited && cap.knowsCollections) {
       // A pop also rewrites pages, and must succeed in a full store.
       const others = patches.others.filter(({ type }) => type !== 'change-hash');
       keys.segments.admitGrowth(growth + patches.growth + growthBytes(others, bytesOf), mayUseReserve);
       const ofOthers = recordsBytes(others, bytesOf);
-      room.promise(bytes + patches.bytes + ofOthers, ofOthers);
+      allocator.promise(bytes + patches.bytes + ofOthers, ofOthers);
     } else if (cap.isLimited) keys.segments.admitGrowth(growthBytes(requests, bytesOf));
     if (!unchanged.every((seen) => isUnchanged(seen, keys.find(seen.key), keys.clockOffsetMs)))
       return { type: 'transaction', replies: null };
     // Replicas of release 0.2.0 may refuse a part for lack of memory, and all replicas must decide alike.
-    const replies = cap.knowsCollections ? room.asPromised(() => executeAll(keys, all)) : executeAll(keys, all);
+    const replies = cap.knowsCollections ? allocator.asPromised(() => executeAll(keys, all)) : executeAll(keys, all);
     return { type: 'transaction', replies };
   },
   encode(writer, { unchanged, requests, script, atIndex, lastDeletes = EMPTY_BYTES, mayUseReserve }) {
@@ -132,7 +132,7 @@ function needsDryRun({ logsRequests, segments: { cap } }: StoreKeys, requests: r
     if (request.change.type !== 'edit') return true;
     fields += request.change.fields.length + request.change.names.length;
   }
-  return fields > MOST_UNPRICED_FIELDS;
+  return fields > MAX_UNPRICED_FIELDS;
 }
 
 /**
@@ -194,15 +194,15 @@ export function transactionRefusal(
     if (step.request.type !== 'change-hash') strings += step.written ?? 0;
     answered += step.answered;
   }
-  const most = LIMITS.maxTransactionBytes;
-  const mostWritten = written > most && hasLargeElements ? atomicLimitOf(requests) : most;
-  if (written > mostWritten) return tooMuch(`write ${written} bytes`, mostWritten);
-  if (strings > most) return tooMuch(`write ${strings} bytes of strings`);
-  return answered > most ? tooMuch(`return ${answered} bytes`) : undefined;
+  const max = LIMITS.maxTransactionBytes;
+  const maxWritten = written > max && hasLargeElements ? atomicLimitOf(requests) : max;
+  if (written > maxWritten) return tooMuch(`write ${written} bytes`, maxWritten);
+  if (strings > max) return tooMuch(`write ${strings} bytes of strings`);
+  return answered > max ? tooMuch(`return ${answered} bytes`) : undefined;
 }
 
-function tooMuch(what: string, most: number = LIMITS.maxTransactionBytes): Rejection {
-  return rejected('VALUE_TOO_LARGE', `the transaction may ${what}, at most ${most} are allowed; nothing was changed`);
+function tooMuch(what: string, max: number = LIMITS.maxTransactionBytes): Rejection {
+  return rejected('VALUE_TOO_LARGE', `the transaction may ${what}, at most ${max} are allowed; nothing was changed`);
 }
 
 /** Returns the bytes of hash fields that a request returns, based on the state before the transaction. */

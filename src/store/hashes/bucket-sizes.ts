@@ -8,16 +8,16 @@ import { type BucketTables, PAGE_SPREAD } from './bucket-tables.js';
 import type { SweepSchedule } from './field-expiry.js';
 
 /** The maximum number of large buckets that one field accounts for. */
-const MOST_BUCKETS = 8;
+const MAX_BUCKETS = 8;
 /** The bucket count from which buckets grow with their number, before cluster version 5. */
 export const GROWING_FROM_BUCKETS = 1024;
 /** The `conversionBytes` of a whole request. They are a small part of what it may write, so that it is not refused. */
 export const CONVERSION_BYTES = 256 * 1024;
-const LEAST_BUCKET_BYTES = 224;
+const MIN_BUCKET_BYTES = 224;
 /** The overhead of a bucket in addition to the key. */
 const RECORD_OVERHEAD_BYTES = 26;
 /** With fewer fields in the average bucket, many would be empty. */
-const LEAST_FIELDS = 4;
+const MIN_FIELDS = 4;
 /** If the key makes small buckets larger than this, pages share them. */
 const SHARING_FROM_BYTES = 300;
 
@@ -67,12 +67,12 @@ export function largeBytesFor({ fragmentAboveBytes }: SegmentLayout, key: Uint8A
 
 /** Returns the size at which the overhead of a bucket is a sixth. */
 export function smallBytesFor(largeBytes: number, key: Uint8Array): number {
-  return Math.min(largeBytes, Math.max(LEAST_BUCKET_BYTES, 6 * (key.length + RECORD_OVERHEAD_BYTES)));
+  return Math.min(largeBytes, Math.max(MIN_BUCKET_BYTES, 6 * (key.length + RECORD_OVERHEAD_BYTES)));
 }
 
 /** A large field accounts for several buckets, so that few fields share a bucket with it. */
 export function weightOf(fieldBytes: number, largeBytes: number): number {
-  return Math.min(fieldBytes, MOST_BUCKETS * largeBytes);
+  return Math.min(fieldBytes, MAX_BUCKETS * largeBytes);
 }
 
 /** Returns the number of buckets that a page accounts for. */
@@ -96,7 +96,7 @@ export function planFieldTable({ buckets, pageBuckets, weight, fieldCount }: Has
   let targetBytes = largeBytes * Math.max(1, buckets / rules.growingFrom);
   // A small collection stays one record, which keeps its fields in insertion order.
   if (smallBytes !== undefined && buckets + pageBuckets > 1) {
-    targetBytes = Math.min(largeBytes, Math.max(smallBytes, (LEAST_FIELDS * weight) / Math.max(1, fieldCount)));
+    targetBytes = Math.min(largeBytes, Math.max(smallBytes, (MIN_FIELDS * weight) / Math.max(1, fieldCount)));
     if (pageBuckets === 0 && weight <= largeBytes) return -1;
   }
   if (weight > (buckets + 1) * targetBytes) return 1;
@@ -117,5 +117,5 @@ export function needsPaging({ buckets, valueBytes }: HashCounts, { largeBytes }:
 
 /** Returns whether a paged collection should be one record again. */
 export function fitsOneRecord({ buckets, pageBuckets, valueBytes }: HashCounts, { largeBytes }: BucketRules): boolean {
-  return 2 * valueBytes <= largeBytes && buckets + pageBuckets <= 2 * MOST_BUCKETS;
+  return 2 * valueBytes <= largeBytes && buckets + pageBuckets <= 2 * MAX_BUCKETS;
 }

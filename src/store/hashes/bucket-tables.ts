@@ -1,7 +1,7 @@
 /**
  * This module assigns the fields of a large collection to buckets. Hashes and sets have only the *field table*, which
  * is addressed by the hash of a name (buckets.ts). From cluster version 8 on, a list, sorted set or stream is *paged*,
- * and has two more places:
+ * and has two more tables:
  *
  * - The *root bucket* holds the fields that nearly every write changes. It is stored in the head, which every write
  *   replaces anyway, unless it is too large for that.
@@ -35,7 +35,7 @@ const [ROOT, STATE, PAGE, COLON, ZERO] = [
   codeOf('0'),
 ];
 const GROUP_TREES: readonly number[] = ['o', 'x', 'u'].map(codeOf);
-const MOST_DIGITS = 15;
+const MAX_DIGITS = 15;
 /**
  * Page numbers are multiplied by an irrational number just above 1. Neighbours stay neighbours, and the pages that
  * survive a periodic workload do not gather in a few buckets.
@@ -47,7 +47,7 @@ export interface BucketTables {
   readonly buckets: number;
   /** The number of buckets in the page table, or 0 if the collection is not paged. */
   readonly pageBuckets: number;
-  /** Whether the field table may still hold fields that belong in the other places. */
+  /** Whether the field table may still hold fields that belong in the other tables. */
   readonly isMixed: boolean;
 }
 
@@ -65,7 +65,7 @@ export function pageTagOf(name: Uint8Array): number | undefined {
     if (name[at] !== PAGE) return undefined;
     for (let i = 0; i < at; i++) tree = Math.imul(tree ^ (name[i] ?? 0), 0x9e3779b1) >>> 3;
   }
-  if (name.length - at > 1 + MOST_DIGITS) return undefined;
+  if (name.length - at > 1 + MAX_DIGITS) return undefined;
   let number = 0;
   while (++at < name.length) {
     const digit = (name[at] ?? 0) - ZERO;

@@ -51,9 +51,9 @@ export interface Stretch {
   readonly end: number;
 }
 
-/** Returns the bucket that contains the scan position `place`. */
-export function stretchAt(place: number, count: number): Stretch {
-  const bucket = bucketOf(scanPositionOf(place | 0), count);
+/** Returns the bucket that contains the scan position `index`. */
+export function stretchAt(index: number, count: number): Stretch {
+  const bucket = bucketOf(scanPositionOf(index | 0), count);
   const half = highestBit(count);
   const isSplit = bucket >= half || bucket < count - half;
   const width = SCAN_END / (isSplit ? 2 * half : half);

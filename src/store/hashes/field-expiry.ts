@@ -22,10 +22,10 @@ export interface SweepSchedule {
 }
 
 /** A sweep is delayed by this for each bucket, which limits it to a few percent of a core. */
-const DELAY_MS_A_BUCKET = 0.1;
+const DELAY_MS_PER_BUCKET = 0.1;
 
 export function sweepDueAfter(timeMs: number, buckets: number): number {
-  return Math.min(MAX_48_BITS, timeMs + Math.floor(buckets * DELAY_MS_A_BUCKET));
+  return Math.min(MAX_48_BITS, timeMs + Math.floor(buckets * DELAY_MS_PER_BUCKET));
 }
 
 /** Returns the schedule after a field has been given an expiry time. */

@@ -416,20 +416,20 @@ export class HashDraft implements HashCounts, OverflowSource {
     const cursor = new FieldCursor(fields);
     const stays = SLAB.take(fields.length);
     const goes = SLAB.take(fields.length);
-    let [stayBytes, goBytes] = [0, 0];
+    let [stayBytes, removedBytes] = [0, 0];
     while (cursor.next()) {
       const field = fields.subarray(cursor.start, cursor.end);
       const tag = first === 0 ? tagAt(cursor, this) : (pageTagOf(cursor.name) ?? 0);
       if (bucketOf(tag, count + 1) === count) {
-        goes.set(field, goBytes);
-        goBytes += field.length;
+        goes.set(field, removedBytes);
+        removedBytes += field.length;
       } else {
         stays.set(field, stayBytes);
         stayBytes += field.length;
       }
     }
-    if (first === 0 || goBytes > 0) this.put(parent, stays.subarray(0, stayBytes));
-    this.put(first + count, goes.subarray(0, goBytes));
+    if (first === 0 || removedBytes > 0) this.put(parent, stays.subarray(0, stayBytes));
+    this.put(first + count, goes.subarray(0, removedBytes));
     return true;
   }
 

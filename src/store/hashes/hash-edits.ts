@@ -91,7 +91,7 @@ export function renameHash(store: SegmentStore, from: Uint8Array, to: Uint8Array
   store.checkSizes(to, 0);
   const isThere = (): boolean => store.lookUp(from, store.clockMs) === 'hit' && store.entry.isHash;
   const bytes = isThere() ? store.hashes.renamingBytes(from, to) : 0;
-  if (bytes > 0) store.room.makeSpace(Math.min(bytes, store.partition.table.layout.largestBytes));
+  if (bytes > 0) store.allocator.makeSpace(Math.min(bytes, store.partition.table.layout.largestBytes));
   if (!isThere()) {
     store.delete(to, store.clockMs);
     return false;

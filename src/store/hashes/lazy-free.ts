@@ -18,7 +18,7 @@ import { BucketRecords, mayHoldStubs, pieceCountIn, SIGNPOST } from './bucket-re
 import { decodeHashHead } from './hash-head.js';
 
 /** The expiry time of a record that must not be found and only awaits removal. */
-const LONG_OVER_MS = 1;
+const LONG_EXPIRED_MS = 1;
 /** The cost of removing one record, in the unit of budgets: bytes moved. */
 const RECORD_COST_BYTES = 256;
 const NO_REFS = new RecordRefs();
@@ -93,7 +93,7 @@ export class LazyFree {
     this.note(tag, view);
     const head = HEADS.find((each) => placement.availableBytes(each) >= size) ?? 'move';
     const segment = placement.place(head, size);
-    const to = this.store.append(segment, RECORD_LAZY_FREE, key, value, view.version, LONG_OVER_MS, 0, size);
+    const to = this.store.append(segment, RECORD_LAZY_FREE, key, value, view.version, LONG_EXPIRED_MS, 0, size);
     this.commands.put(to, tag, NO_REFS);
   }
 
@@ -112,7 +112,7 @@ export class LazyFree {
       if (this.budget <= 0) break;
       if (this.waits(clearing)) continue;
       if (clearing.awaited !== 0) this.clearFetched(clearing);
-      this.goOn(clearing);
+      this.resume(clearing);
       this.removeListed();
     }
     return before - this.store.table.liveBytes;
@@ -123,7 +123,7 @@ export class LazyFree {
     return segment?.state === 'sealed' && !segment.isRaw;
   }
 
-  private goOn(clearing: Clearing): void {
+  private resume(clearing: Clearing): void {
     const { view } = this;
     if (clearing.records === undefined) {
       if (this.findRecord(clearing) === 0) return;

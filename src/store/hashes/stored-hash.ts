@@ -24,7 +24,7 @@ const NO_CHAINS: readonly (Verified | undefined)[] = Array.from({ length: REMEMB
 const LONG_NAMES = new WeakMap<Uint8Array, { readonly hash: KeyHash; readonly tag: number }>();
 
 /** Expired fields are counted in hashes up to this size. In larger ones, that would make HLEN as slow as HGETALL. */
-const MOST_COUNTED_BYTES = 64 * 1024;
+const MAX_COUNTED_BYTES = 64 * 1024;
 /** The sweep of such a hash is due within this time after its earliest expiry. */
 const SWEEP_DELAY_MS = 100;
 
@@ -123,7 +123,7 @@ export class StoredHash implements BucketSource, FieldReader {
   /** Returns how many of `fieldCount` have expired and await their sweep. It omits large hashes and buckets that are not local. */
   expiredCount(wallMs: number): number {
     const { sweep } = this;
-    if (sweep === undefined || this.valueBytes > MOST_COUNTED_BYTES) return 0;
+    if (sweep === undefined || this.valueBytes > MAX_COUNTED_BYTES) return 0;
     if (sweep.position === 0 && wallMs + SWEEP_DELAY_MS < sweep.dueMs) return 0;
     let count = 0;
     for (let index = bucketCount(this) - 1; index >= 0; index--) {

@@ -254,8 +254,8 @@ function decodeRules(reader: ByteReader): MemoryRules | undefined {
 }
 
 function decodeCap(reader: ByteReader): MemoryRules {
-  const told = reader.varint();
-  const maxBytes = told === 0 ? Infinity : told;
+  const declared = reader.varint();
+  const maxBytes = declared === 0 ? Infinity : declared;
   const kind = reader.uint8();
   return kind === LRU_KEEPS_LARGE
     ? { maxBytes, policy: 'lru', keepsLarge: true }

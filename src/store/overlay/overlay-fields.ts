@@ -6,7 +6,7 @@ import { assert } from '../../base/assert.js';
 import { ByteSlab, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
-import { finished, forEachPaced, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { finished, forEachPaced, ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
 import type { Collection } from '../collection.js';
 import type { ChangedFields } from '../commands/change-hash.js';
 import { eachFieldIn, encodeFields, type Field, fieldBytes, fieldsIn, writeField } from '../hashes/fields.js';
@@ -182,7 +182,7 @@ export class OverlayFields implements ChangedFields {
   }
 
   private get isLarge(): boolean {
-    return this.fieldCount + this.known.size > ITEMS_A_PIECE || this.valueBytes > PIECE_BYTES;
+    return this.fieldCount + this.known.size > ITEMS_PER_PIECE || this.valueBytes > PIECE_BYTES;
   }
 
   /** Returns the current fields. */
@@ -239,7 +239,7 @@ export class OverlayFields implements ChangedFields {
     const names: Uint8Array[] = [];
     let count = 0;
     for (const field of this.known.values()) {
-      if (++count % ITEMS_A_PIECE === 0) yield;
+      if (++count % ITEMS_PER_PIECE === 0) yield;
       if (!isChanged(field)) continue;
       if (field.value === undefined) names.push(field.name);
       else pushExisting(fields, field);

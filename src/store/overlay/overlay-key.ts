@@ -107,7 +107,7 @@ export class OverlayKey implements ValueKeys {
   /** Whether the stored value has been replaced or deleted. */
   isReplaced = false;
   /** Whether the store still has the key although it has expired. */
-  readonly isOver: boolean;
+  readonly isExpired: boolean;
   /** The size of the stored key with its value, or 0 if there is none. */
   readonly storedBytes: number = 0;
   /** The last script's only write, if it describes the change to a string compactly. */
@@ -141,12 +141,12 @@ export class OverlayKey implements ValueKeys {
     this.expiryPause = time.expiredUpToMs < time.nowMs ? { sinceMs: 0, nowMs: time.nowMs } : undefined;
     const found = read({ type: 'inspect', key, opens: true });
     // An expired key is removed before a transaction sees it.
-    this.isOver =
+    this.isExpired =
       overlay.remote === undefined &&
       found.type === 'inspect' &&
       found.found &&
       (found.expiresAtMs ?? Infinity) <= this.timeMs;
-    if (found.type !== 'inspect' || !found.found || this.isOver) {
+    if (found.type !== 'inspect' || !found.found || this.isExpired) {
       this.seen = { key, version: 0, expiresAtMs: null };
       return;
     }
@@ -291,17 +291,17 @@ export class OverlayKey implements ValueKeys {
    * @throws DcacheError VALUE_TOO_LARGE
    */
   checkSize(): void {
-    const most = LIMITS.maxTransactionBytes;
+    const max = LIMITS.maxTransactionBytes;
     if (
-      this.valueBytes <= most ||
+      this.valueBytes <= max ||
       this.overlay.listener?.admitsWholeRead(this.valueBytes, this.fields === undefined) === true
     )
       return;
     if (this.fields?.admitsWholeRead() === true) return;
-    const told = `the value of ${Buffer.from(nameOf(this.seen.key)).toString().slice(0, 200)} has ${this.valueBytes} bytes`;
+    const message = `the value of ${Buffer.from(nameOf(this.seen.key)).toString().slice(0, 200)} has ${this.valueBytes} bytes`;
     const limit =
-      this.fields === undefined ? `${LIMITS.maxScriptLargeStringBytes} bytes of large strings` : `values of ${most}`;
-    throw new DcacheError('VALUE_TOO_LARGE', `${told}, and scripts are limited to ${limit}`);
+      this.fields === undefined ? `${LIMITS.maxScriptLargeStringBytes} bytes of large strings` : `values of ${max}`;
+    throw new DcacheError('VALUE_TOO_LARGE', `${message}, and scripts are limited to ${limit}`);
   }
 
   /** Returns the key's state. A value written in the overlay has no version of its own yet. */

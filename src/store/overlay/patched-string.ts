@@ -5,7 +5,7 @@ import { STANDARD_LAYOUT } from '../segments/layout.js';
 
 export const CHUNK_BYTES = 1024;
 /** Adjacent changes are joined into requests of about this size. */
-const MOST_JOINED_BYTES = 256 * 1024;
+const MAX_JOINED_BYTES = 256 * 1024;
 /** Each new page is a record. A string that gains more than this many does so in several writes. */
 const MAX_NEW_PAGES = 4_096;
 const PAGES_PER_EXTENSION = 32;
@@ -81,7 +81,7 @@ export class PatchedString {
     for (const { from, end } of [...this.chunks.values()].sort((a, b) => b.from - a.from)) {
       const next = ranges.at(-1);
       const joins =
-        next !== undefined && (isSmall || (next.from - end < CHUNK_BYTES && next.end - from <= MOST_JOINED_BYTES));
+        next !== undefined && (isSmall || (next.from - end < CHUNK_BYTES && next.end - from <= MAX_JOINED_BYTES));
       if (joins) next.from = from;
       else ranges.push({ from, end });
     }

@@ -6,7 +6,7 @@
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LargeMap } from '../../base/large-map.js';
-import { finished, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { finished, ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
 import type { Collection } from '../collection.js';
 import { applyChange, namesOf } from '../commands/change-hash.js';
 import type { RequestOf, ValueWriteCommand } from '../commands/command.js';
@@ -212,7 +212,7 @@ export class TransactionOverlay implements CollectionHost {
     const deletes: KeyRequest[] = [];
     let count = 0;
     for (const key of this.keys.values()) {
-      for (count += 1 + (key.fields?.knownCount ?? 0); count >= ITEMS_A_PIECE; count = 0) yield;
+      for (count += 1 + (key.fields?.knownCount ?? 0); count >= ITEMS_PER_PIECE; count = 0) yield;
       if (!key.isWritten) continue;
       const { fields, seen } = key;
       const changes = fields === undefined ? [] : yield* fields.changes(this.remote !== undefined);
@@ -249,7 +249,7 @@ export class TransactionOverlay implements CollectionHost {
   get dependedOn(): readonly SeenKey[] {
     const seen: SeenKey[] = [];
     for (const key of this.keys.values()) {
-      if (key.content !== undefined || key.isOver || key.seen.expiresAtMs !== null || seen.length === 0)
+      if (key.content !== undefined || key.isExpired || key.seen.expiresAtMs !== null || seen.length === 0)
         seen.push(key.seen);
     }
     return seen;

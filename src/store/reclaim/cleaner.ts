@@ -42,7 +42,7 @@ const SMALL_STORE_SEGMENTS = 4;
 /** Such a store may be this sparse while there are writes, which halves its moves and costs little memory. */
 const SMALL_STORE_DENSE = 0.75;
 /** The dead bytes that any store may have, in the same unit. With less, each write would move a record. */
-const LEAST_DEAD_SEGMENTS = 3 / 16;
+const MIN_DEAD_SEGMENTS = 3 / 16;
 /**
  * The dead bytes that a store of raft mode may have, in the same unit, while it uses at most half of its memory limit.
  * A small, busy store such as a job queue then moves hardly anything. Like `DENSE`, it is part of the log format.
@@ -56,7 +56,7 @@ const GAP_SHARE = 1 / 64;
  */
 const MIN_DEAD_SHARE = 1 / 32;
 /** The cost of examining a record, in bytes moved. */
-const LOOK_COST_BYTES = 8;
+const VISIT_COST_BYTES = 8;
 const MOVE_COST_BYTES = 32;
 /** The cost per byte of releasing a segment in ecc mode, where its bytes are verified and sent to the other members. */
 const RELEASE_COST = 1 / 4;
@@ -148,12 +148,12 @@ export class Cleaner {
   /**
    * Cleans for about `budgetBytes` of moves, regardless of need, if a segment has at least `minDeadShare` dead bytes.
    * Returns false if none has, or there is no space to move to.
-   * @param isForRoomBelow Whether to clean only segments at least as large as the highest one, which can then move down
+   * @param isCompacting Whether to clean only segments at least as large as the highest one, which can then move down
    *   (`compact`).
    */
-  relieve(budgetBytes: number, minDeadShare: number, isForRoomBelow = false): boolean {
-    const leastBytes = isForRoomBelow ? (this.highestSealed?.sizeBytes ?? 0) : 0;
-    const victim = this.currentVictim(minDeadShare, leastBytes);
+  relieve(budgetBytes: number, minDeadShare: number, isCompacting = false): boolean {
+    const minBytes = isCompacting ? (this.highestSealed?.sizeBytes ?? 0) : 0;
+    const victim = this.currentVictim(minDeadShare, minBytes);
     return victim !== undefined && this.clean(victim, budgetBytes) >= 0;
   }
 
@@ -255,15 +255,15 @@ export class Cleaner {
   private get isWantedNow(): boolean {
     if (!this.finishesAtRest) return !this.isWithinAllowance && this.isWanted;
     const { liveBytes, writtenBytes, layout } = this.store.table;
-    const mostDeadBytes = Math.max(
-      LEAST_DEAD_SEGMENTS * layout.largestBytes,
+    const maxDeadBytes = Math.max(
+      MIN_DEAD_SEGMENTS * layout.largestBytes,
       liveBytes < SMALL_STORE_SEGMENTS * layout.largestBytes
         ? writtenBytes * (1 - SMALL_STORE_DENSE)
         : Math.min(writtenBytes * (1 - SPARSEST), this.toleratedDeadBytes),
       writtenBytes * (1 - DENSE_WHILE_BUSY),
     );
     // The limit is checked last, because that queries all groups of the node.
-    if (writtenBytes - liveBytes > mostDeadBytes || this.cap.isTight) return true;
+    if (writtenBytes - liveBytes > maxDeadBytes || this.cap.isTight) return true;
     return this.isSparserThan(DENSE) && !this.cap.isAmple;
   }
 
@@ -273,9 +273,9 @@ export class Cleaner {
       cap,
       store: { table },
     } = this;
-    const mostBytes = RAFT_DEAD_SEGMENTS * table.layout.largestBytes;
+    const maxBytes = RAFT_DEAD_SEGMENTS * table.layout.largestBytes;
     if (!cap.hasLargeElements || (cap.isLimited && (cap.isTight || 2 * cap.chargedBytes > cap.maxBytes))) return false;
-    return table.writtenBytes - table.liveBytes <= mostBytes && !this.isSparserThan(SPARSEST);
+    return table.writtenBytes - table.liveBytes <= maxBytes && !this.isSparserThan(SPARSEST);
   }
 
   private get isWanted(): boolean {
@@ -313,7 +313,7 @@ export class Cleaner {
     return undefined;
   }
 
-  private currentVictim(minDeadShare = MIN_DEAD_SHARE, leastBytes = 0): Segment | undefined {
+  private currentVictim(minDeadShare = MIN_DEAD_SHARE, minBytes = 0): Segment | undefined {
     if (this.victimNumber !== 0) {
       const current = this.store.table.maybe(this.victimNumber);
       if (current?.serial === this.victimSerial && current.isCleanable) return current;
@@ -321,7 +321,7 @@ export class Cleaner {
     }
     let victim: Segment | undefined;
     do {
-      victim = this.worst(({ isCleanable, sizeBytes }) => isCleanable && sizeBytes >= leastBytes, minDeadShare);
+      victim = this.worst(({ isCleanable, sizeBytes }) => isCleanable && sizeBytes >= minBytes, minDeadShare);
       if (victim === undefined) return undefined;
     } while (!this.store.isIntact(victim));
     this.begin(victim);
@@ -360,7 +360,7 @@ export class Cleaner {
       if (spent >= budget) return spent;
       const offset = this.offset;
       view.read(victim.bytes, offset);
-      spent += LOOK_COST_BYTES;
+      spent += VISIT_COST_BYTES;
       if (!this.store.isRecordAt(victim, offset, view)) {
         this.victimNumber = 0;
         return -1;

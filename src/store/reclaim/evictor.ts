@@ -131,9 +131,9 @@ export class Evictor {
    * Evicts the next cold value. Returns the bytes that have become dead, or 0 if nothing is left to evict or it is not
    * local. Fragments of a value that is still being written are moved instead.
    * @param isLastResort Whether no other partition of this node has anything to evict.
-   * @param mostTouched The bytes of touched records to spare before the next one is evicted anyway.
+   * @param maxTouched The bytes of touched records to spare before the next one is evicted anyway.
    */
-  evictColdest(isLastResort: boolean, mostTouched = MAX_SPARED_BYTES): number {
+  evictColdest(isLastResort: boolean, maxTouched = MAX_SPARED_BYTES): number {
     const spared: Spared = { touched: 0, headless: 0, kept: 0, passed: new Set() };
     const openedBefore = this.store.table.opened;
     for (;;) {
@@ -145,14 +145,14 @@ export class Evictor {
         continue;
       }
       // Memory is coming free, and this segment may need more moves than are left: the next step takes it.
-      if (this.cap.isReleasing && this.offset === 0 && segment.liveBytes > mostTouched - spared.touched) return 0;
+      if (this.cap.isReleasing && this.offset === 0 && segment.liveBytes > maxTouched - spared.touched) return 0;
       // Under a node-wide limit, one call moves no more than the log's reserve allows (memory-reserve.ts). The next
       // call continues.
-      const mostHeadless = this.cap.isLimited ? Infinity : segment.length;
+      const maxHeadless = this.cap.isLimited ? Infinity : segment.length;
       // Records that this call has spared are not spared again, because each round would hold a block until its release
       // is committed.
       const hasComeRound = this.cap.isOfNode && segment.serial > openedBefore;
-      const bytes = this.endNextIn(segment, spared, hasComeRound ? 0 : mostTouched, mostHeadless);
+      const bytes = this.endNextIn(segment, spared, hasComeRound ? 0 : maxTouched, maxHeadless);
       if (bytes === LASTS) return Math.ceil(segment.length * LOOKED_THROUGH_SHARE);
       if (bytes === IN_USE) {
         spared.passed?.add(segment.number);
@@ -169,7 +169,7 @@ export class Evictor {
    * its dead bytes, and move unread records to a protected segment. Returns the bytes that have become dead.
    * @param freedBytes What this step has evicted so far; a large value may have freed enough.
    */
-  finishSegment(freedBytes: number, mostTouched: number): number {
+  finishSegment(freedBytes: number, maxTouched: number): number {
     // The segment may have been started under an earlier policy.
     if (this.cap.policy !== 'lru') return 0;
     const segment = this.currentSegment();
@@ -177,7 +177,7 @@ export class Evictor {
     const spared: Spared = { touched: 0, headless: 0, kept: 0, passed: new Set() };
     let freed = 0;
     while (freedBytes + freed < 2 * segment.length && !this.values.remains.isDue) {
-      const bytes = this.endNextIn(segment, spared, mostTouched, segment.length);
+      const bytes = this.endNextIn(segment, spared, maxTouched, segment.length);
       if (bytes <= 0) break;
       freed += bytes;
     }
@@ -197,11 +197,11 @@ export class Evictor {
     if (this.cap.policy !== 'lru') return this.endExpiringIn(segment);
     this.begin(segment);
     const spared: Spared = { touched: 0, headless: 0, kept: 0, passed: undefined };
-    const mostTouched = Math.min(MAX_SPARED_BYTES, segment.liveBytes / 2);
+    const maxTouched = Math.min(MAX_SPARED_BYTES, segment.liveBytes / 2);
     let freed = 0;
     let bytes;
     do {
-      bytes = this.endNextIn(segment, spared, mostTouched, Infinity);
+      bytes = this.endNextIn(segment, spared, maxTouched, Infinity);
       freed += Math.max(0, bytes);
     } while (bytes > 0);
     if (segment.liveBytes === 0) this.finish(segment);
@@ -242,7 +242,7 @@ export class Evictor {
    * Evicts the next value of a segment that is being emptied. Returns the bytes that became dead, or 0 if the segment
    * is empty or nothing can be evicted now.
    */
-  private endNextIn(segment: Segment, spared: Spared, mostTouched: number, mostHeadless: number): number {
+  private endNextIn(segment: Segment, spared: Spared, maxTouched: number, maxHeadless: number): number {
     while (segment.liveBytes > 0) {
       const offset = this.offset;
       if (offset >= segment.length) {
@@ -260,20 +260,20 @@ export class Evictor {
       if (!segment.isLive(offset)) continue;
       if (this.store.headless.has(locationAt(segment.number, offset))) {
         spared.headless += view.sizeBytes;
-        const most = Math.min(this.store.headless.bytes, mostHeadless);
-        if (spared.headless > most || !this.cleaner.moveRecord(segment, offset, view)) {
+        const max = Math.min(this.store.headless.bytes, maxHeadless);
+        if (spared.headless > max || !this.cleaner.moveRecord(segment, offset, view)) {
           return this.stopAt(offset);
         }
         continue;
       }
       const isLastResort = this.lasting.has(segment);
       if (!isLastResort && this.lasts(view)) {
-        const mayMove = spared.touched < mostTouched && this.lasting.takeMove(view.sizeBytes);
+        const mayMove = spared.touched < maxTouched && this.lasting.takeMove(view.sizeBytes);
         if (mayMove && this.spare(segment, offset, view)) spared.touched += view.sizeBytes;
         continue;
       }
       const isInUse = this.isInUse(segment, offset, view);
-      const maySpare = isInUse && spared.touched < mostTouched && this.isWithinDebt;
+      const maySpare = isInUse && spared.touched < maxTouched && this.isWithinDebt;
       if (maySpare && this.spare(segment, offset, view)) {
         spared.touched += view.sizeBytes;
         this.probation.onSpared(view.sizeBytes);

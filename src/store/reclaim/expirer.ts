@@ -17,7 +17,7 @@ import { RECORD_HASH_HEAD, RECORD_LAZY_FREE, RecordView } from '../segments/reco
 import type { Segment } from '../segments/segment.js';
 import type { Values } from '../segments/values.js';
 
-const LOOK_COST_BYTES = 16;
+const VISIT_COST_BYTES = 16;
 const REMOVE_COST_BYTES = 64;
 /**
  * A segment with a lazy-free record stays due at this interval, so that any node that receives it from here finds the
@@ -116,7 +116,7 @@ export class Expirer {
         const offset = this.offset;
         view.read(segment.bytes, offset);
         this.offset += view.sizeBytes;
-        budget -= LOOK_COST_BYTES;
+        budget -= VISIT_COST_BYTES;
         const isFlushed = this.store.isFlushed(view);
         if (view.hasExpiringFields && !isFlushed && segment.isLive(offset)) {
           if (!this.store.isRecordAt(segment, offset, view)) {
@@ -156,7 +156,7 @@ export class Expirer {
   /** A hash that is due for a sweep keeps its segment due, until the sweep has replaced its first record. */
   private reportIfDue(view: RecordView, nowMs: number): void {
     const dueMs = sweepDueMs(view);
-    if (dueMs <= nowMs) this.values.news?.watch.onSweepDue(view.key());
+    if (dueMs <= nowMs) this.values.keyEvents?.watch.onSweepDue(view.key());
     this.soonestMs = Math.min(this.soonestMs, dueMs <= nowMs ? nowMs + REMAINS_AGAIN_MS : dueMs);
   }
 

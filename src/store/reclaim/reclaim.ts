@@ -54,7 +54,7 @@ export interface ReclaimDeps {
   readonly cleaner: Cleaner;
   readonly expirer: Expirer;
   readonly evictor: Evictor;
-  readonly room: SpaceAllocator;
+  readonly allocator: SpaceAllocator;
 }
 
 export class Reclaim {
@@ -70,12 +70,12 @@ export class Reclaim {
     budgetBytes: number,
     { isLastResort = false, isForMembers = false, onlyCleans = false }: ReliefTerms,
   ): boolean {
-    const { cap, cleaner, expirer, room } = this.deps;
+    const { cap, cleaner, expirer, allocator } = this.deps;
     if (expirer.step(nowMs, budgetBytes) > 0) return true;
     if (cleaner.relieve(budgetBytes, this.minDeadShare, isForMembers)) return true;
     if (onlyCleans) return false;
     if (isForMembers && cleaner.compact(budgetBytes)) return true;
-    if (room.evictBytes(budgetBytes, isLastResort) > 0 || cap.isReleasing) return true;
+    if (allocator.evictBytes(budgetBytes, isLastResort) > 0 || cap.isReleasing) return true;
     return cleaner.compact(budgetBytes) || cleaner.vacateOpen(budgetBytes);
   }
 

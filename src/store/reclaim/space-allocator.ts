@@ -13,7 +13,7 @@ import type { Placement } from '../segments/placement.js';
 import type { Values } from '../segments/values.js';
 
 /** The bytes that expiry scans to free space for a value that does not fit. */
-const EXPIRY_FOR_ROOM_BYTES = 64 * 1024;
+const EXPIRY_SCAN_BYTES = 64 * 1024;
 /** The minimum bytes that one write evicts before it is admitted under a lowered limit. */
 const MIN_DESCENT_BYTES = 64 * 1024;
 /** The maximum number of segments that one write cleans before it evicts or is refused. */
@@ -45,19 +45,19 @@ export class SpaceAllocator {
     if (!cap.isLimited || this.isPromised) return;
     const limit = cap.liveLimitBytes;
     if (partition.table.liveBytes + totalBytes <= limit) return;
-    this.deps.expirer.step(nowMs, EXPIRY_FOR_ROOM_BYTES);
+    this.deps.expirer.step(nowMs, EXPIRY_SCAN_BYTES);
     const old = partition.find(tag, key, 0, key.length);
     const oldExpires = partition.found.expiresAtMs > 0;
     const oldBytes = old === 0 ? 0 : values.storedBytes(tag, old, partition.found);
-    this.makeWay(totalBytes - oldBytes, totalBytes, oldExpires ? 0 : oldBytes);
+    this.reclaimFor(totalBytes - oldBytes, totalBytes, oldExpires ? 0 : oldBytes);
   }
 
   /** Ensures that the live data may grow by `bytes`. */
   admitGrowth(bytes: number, nowMs: number): void {
     const { partition, cap, expirer } = this.deps;
     if (!cap.isLimited || this.isPromised || partition.table.liveBytes + bytes <= cap.liveLimitBytes) return;
-    expirer.step(nowMs, EXPIRY_FOR_ROOM_BYTES);
-    this.makeWay(bytes, bytes, 0);
+    expirer.step(nowMs, EXPIRY_SCAN_BYTES);
+    this.reclaimFor(bytes, bytes, 0);
   }
 
   /**
@@ -73,17 +73,17 @@ export class SpaceAllocator {
     }
   }
 
-  /** @param goesBytes The size of the data without a TTL that this write removes. */
-  private makeWay(growth: number, neededBytes: number, goesBytes: number): void {
+  /** @param freedBytes The size of the data without a TTL that this write removes. */
+  private reclaimFor(growth: number, neededBytes: number, freedBytes: number): void {
     const { partition, cap, values } = this.deps;
     const limit = cap.liveLimitBytes;
     if (growth <= 0) return;
     const enough = Math.max(limit, partition.table.liveBytes) - growth;
-    while (partition.table.liveBytes > enough && values.remains.isDue) values.remains.step(EXPIRY_FOR_ROOM_BYTES);
+    while (partition.table.liveBytes > enough && values.remains.isDue) values.remains.step(EXPIRY_SCAN_BYTES);
     if (partition.table.liveBytes + growth <= limit || values.remains.isDue) return;
     const { policy } = cap;
     if (policy === 'noeviction') throw this.fullError(neededBytes);
-    const stays = policy === 'lru' ? 0 : partition.table.liveBytes - values.expiringBytes - goesBytes;
+    const stays = policy === 'lru' ? 0 : partition.table.liveBytes - values.expiringBytes - freedBytes;
     if (stays + neededBytes > limit) throw this.fullError(neededBytes);
     this.evictTo(limit - growth, Math.max(MIN_DESCENT_BYTES, 2 * neededBytes));
   }
@@ -108,25 +108,25 @@ export class SpaceAllocator {
   evictBytes(budgetBytes: number, isLastResort: boolean): number {
     const { cleaner, partition } = this.deps;
     const { layout, writtenBytes } = partition.table;
-    const mostMoved = cleaner.movedBytes + layout.sizeAtBytes(writtenBytes);
+    const maxMoved = cleaner.movedBytes + layout.sizeAtBytes(writtenBytes);
     let freed = 0;
     while (freed < budgetBytes) {
-      const bytes = this.evict(isLastResort, mostMoved - cleaner.movedBytes);
+      const bytes = this.evict(isLastResort, maxMoved - cleaner.movedBytes);
       if (bytes === 0) break;
       freed += bytes;
     }
-    return freed + this.deps.evictor.finishSegment(freed, mostMoved - cleaner.movedBytes);
+    return freed + this.deps.evictor.finishSegment(freed, maxMoved - cleaner.movedBytes);
   }
 
-  private evict(isLastResort = false, mostTouched?: number): number {
+  private evict(isLastResort = false, maxTouched?: number): number {
     // No live value is evicted while the remains of a deleted one can be freed.
     const { remains } = this.deps.values;
-    if (remains.isDue) return Math.max(1, remains.step(EXPIRY_FOR_ROOM_BYTES));
+    if (remains.isDue) return Math.max(1, remains.step(EXPIRY_SCAN_BYTES));
     switch (this.deps.cap.policy) {
       case 'noeviction':
         return 0;
       case 'lru':
-        return this.deps.evictor.evictColdest(isLastResort, mostTouched);
+        return this.deps.evictor.evictColdest(isLastResort, maxTouched);
       case 'ttl':
       case 'volatile-lru':
         return this.deps.evictor.evictSoonest(isLastResort);

@@ -33,11 +33,11 @@ export function pageNeeds(store: SegmentStore, request: ScanRequest, heldCount: 
   const record = new RecordView();
   const needed: Record<RecordPart, Location[]> = { header: [], record: [] };
   const required: Record<RecordPart, number> = { header: 0, record: 0 };
-  let [keys, bytes, looks] = [0, 0, 0];
+  let [keys, bytes, visits] = [0, 0, 0];
   let more = index.seek(cursor, decodePosition(request.cursor).tag);
-  for (const firstTag = cursor.tag; more; more = index.advance(cursor), looks++) {
+  for (const firstTag = cursor.tag; more; more = index.advance(cursor), visits++) {
     const isFirst = cursor.tag === firstTag;
-    if (!isFirst && (table.droppedCount === 0 || keys >= request.limit || looks >= LIMITS.maxScanLooks)) break;
+    if (!isFirst && (table.droppedCount === 0 || keys >= request.limit || visits >= LIMITS.maxScanVisits)) break;
     if (!partition.readHeader(cursor.location, record)) {
       // Large values fill a page long before its limit.
       const expected = request.withValues ? Math.min(request.limit - keys, 16 + 4 * keys) : request.limit - keys;

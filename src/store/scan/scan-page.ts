@@ -37,17 +37,17 @@ export function scanPage(store: SegmentStore, request: ScanRequest, nowMs: numbe
   const page = new Page(store, request, nowMs);
   const cursor = new IndexCursor();
   const record = new RecordView();
-  let looks = 0;
+  let visits = 0;
   let isFirst = true;
   let more = index.seek(cursor, start.tag);
   while (more) {
     const { tag } = cursor;
-    if (looks >= LIMITS.maxScanLooks) return page.reply({ tag, after: EMPTY_BYTES });
+    if (visits >= LIMITS.maxScanVisits) return page.reply({ tag, after: EMPTY_BYTES });
     const after = tag === start.tag ? start.after : EMPTY_BYTES;
     const keys: { readonly key: Uint8Array; readonly location: Location }[] = [];
     let isHere = true;
     for (; more && cursor.tag === tag; more = index.advance(cursor)) {
-      looks++;
+      visits++;
       const { location } = cursor;
       if (!partition.readHeader(location, record)) isHere = false;
       else if (isWanted(store, record, request.prefix)) {

@@ -4,12 +4,12 @@ import { ExpiryTally } from './expiry-tally.js';
 import type { SegmentStore } from './segment-store.js';
 
 /** One call reads this many bytes of records, which takes about a millisecond. */
-const BYTES_A_CALL = 1024 * 1024;
+const BYTES_PER_CALL = 1024 * 1024;
 
 /** Brings some tallies up to date. Returns false if there are more. */
 export function advanceTallies({ partition: { table, liveFrom }, values }: SegmentStore): boolean {
   if (values.expiringBytes === 0) return true;
-  let left = BYTES_A_CALL;
+  let left = BYTES_PER_CALL;
   for (const segment of table.all()) {
     const { expiryTally: known, length } = segment;
     const isValid = known?.liveFrom === liveFrom;

@@ -10,13 +10,13 @@ export interface LargeValue {
   readonly valueBytes: number;
 }
 
-const MOST_VALUES = 32;
+const MAX_VALUES = 32;
 
 export class LargestValues {
   /** The keys of the candidates, in Latin-1. */
   private candidates = new Set<string>();
   /** A value of at most this size is no candidate. */
-  private leastBytes = -1;
+  private minBytes = -1;
 
   /** Examines all local segments, with a pause after each. The stores may change in the pauses. */
   *pass(stores: () => readonly SegmentStore[]): Paced<void> {
@@ -25,7 +25,7 @@ export class LargestValues {
       for (const segment of Array.from(store.partition.table.all())) {
         if (!stores().includes(store)) break;
         this.examine(store, segment);
-        if (this.candidates.size > 2 * MOST_VALUES) this.largest(stores());
+        if (this.candidates.size > 2 * MAX_VALUES) this.largest(stores());
         yield;
       }
     }
@@ -38,9 +38,9 @@ export class LargestValues {
       const holder = stores.find((store) => store.lookUp(key, 0) === 'hit');
       return holder === undefined ? [] : { key, valueBytes: holder.entry.valueBytes };
     });
-    const largest = values.sort((a, b) => b.valueBytes - a.valueBytes).slice(0, MOST_VALUES);
+    const largest = values.sort((a, b) => b.valueBytes - a.valueBytes).slice(0, MAX_VALUES);
     this.candidates = new Set(largest.map(({ key }) => toLatin1(key)));
-    this.leastBytes = largest[MOST_VALUES - 1]?.valueBytes ?? -1;
+    this.minBytes = largest[MAX_VALUES - 1]?.valueBytes ?? -1;
     return largest;
   }
 
@@ -53,9 +53,9 @@ export class LargestValues {
       if (!record.endsWithin(segment.length)) break;
       if (!segment.isLive(offset) || !beginsKey(record.kind) || partition.isFlushed(record)) continue;
       const bytes = values.valueBytes(record);
-      if (bytes > this.leastBytes) found.push({ offset, bytes });
+      if (bytes > this.minBytes) found.push({ offset, bytes });
     }
-    for (const { offset } of found.sort((a, b) => b.bytes - a.bytes).slice(0, MOST_VALUES)) {
+    for (const { offset } of found.sort((a, b) => b.bytes - a.bytes).slice(0, MAX_VALUES)) {
       record.read(segment.bytes, offset);
       this.candidates.add(toLatin1(record.key()));
     }

@@ -22,7 +22,7 @@ export interface Patch {
 }
 
 /** The most that a fragment adds to a head: two extents when it is divided, and one for the growth after that. */
-export const HEAD_BYTES_A_FRAGMENT = 24;
+export const HEAD_BYTES_PER_FRAGMENT = 24;
 
 /** Every page repeats the key, so a string with a longer key is rewritten whole. */
 export function longestPatchedKey(layout: SegmentLayout): number {
@@ -37,7 +37,7 @@ function isPatch(store: SegmentStore, { key, offset, value }: Patch): boolean {
     return false;
   if (store.lookUp(key, store.clockMs) !== 'hit') return offset > table.layout.fragmentAboveBytes;
   if (found.kind !== RECORD_HEAD) return !store.entry.isHash && offset + value.length > table.layout.fragmentAboveBytes;
-  return hasExtents(found) || decodeHeadValue(found).count * HEAD_BYTES_A_FRAGMENT <= table.layout.largestBytes / 4;
+  return hasExtents(found) || decodeHeadValue(found).count * HEAD_BYTES_PER_FRAGMENT <= table.layout.largestBytes / 4;
 }
 
 /** Returns the patch as which a request is executed, or undefined if it is not one. It looks up the key. */
@@ -85,7 +85,7 @@ export function applyPatch(store: SegmentStore, patch: Patch, version: number): 
       largestBytes = Math.max(largestBytes, size);
     }
     if (bytes > plan.replacedBytes) store.admitGrowth(bytes - plan.replacedBytes);
-    store.room.makeSpaceForAll(bytes, largestBytes);
+    store.allocator.makeSpaceForAll(bytes, largestBytes);
     if (versionOf(store, key) !== plan.basis) continue;
     store.commands.together(bytes, () => write(store, key, plan, version, bytes));
     store.tidy(bytes);

@@ -15,7 +15,7 @@ import type { SegmentStore } from './segment-store.js';
 import type { RepackedValue } from './store-options.js';
 
 /** The default number of records examined per step, which amounts to a pause well below a millisecond. */
-const LOOKS = 128;
+const MAX_VISITS = 128;
 /**
  * The bytes of values compressed per step. That takes a tenth of a millisecond, and the follow-up work as long again.
  * Requests have priority.
@@ -24,7 +24,7 @@ const BYTES = 16 * 1024;
 
 export class Repacking {
   private readonly packer: ValuePacker;
-  private readonly looksAtOnce: number;
+  private readonly visitsPerStep: number;
   /** The number of the dictionary that all values are to be compressed with. */
   private number: number;
   /** The tag at which to continue, or undefined if there is nothing to do. */
@@ -37,9 +37,9 @@ export class Repacking {
   private cleared: number;
 
   /** Assumes that stored values may be compressed with any dictionary that currently exists. */
-  constructor(packer: ValuePacker, looksAtOnce = LOOKS) {
+  constructor(packer: ValuePacker, visitsPerStep = MAX_VISITS) {
     this.packer = packer;
-    this.looksAtOnce = looksAtOnce;
+    this.visitsPerStep = visitsPerStep;
     this.number = this.cleared = packer.hasClosed ? 0 : packer.number;
   }
 
@@ -84,13 +84,13 @@ export class Repacking {
     const cursor = new IndexCursor();
     const record = new RecordView();
     const keys: Uint8Array[] = [];
-    let [bytes, looks, lastTag] = [0, 0, fromTag];
+    let [bytes, visits, lastTag] = [0, 0, fromTag];
     for (let more = partition.index.seek(cursor, fromTag); more; more = partition.index.advance(cursor)) {
       const { tag, location } = cursor;
       // Keys with one tag stay in one step, because the next step begins at a tag.
-      if ((looks >= this.looksAtOnce || bytes >= BYTES) && tag !== lastTag) return { keys, end: tag };
+      if ((visits >= this.visitsPerStep || bytes >= BYTES) && tag !== lastTag) return { keys, end: tag };
       lastTag = tag;
-      looks++;
+      visits++;
       if (!partition.isReadable(location)) {
         this.isIncomplete = true;
         continue;

@@ -8,21 +8,21 @@ import { RECORD_PACKED, RECORD_VALUE, RecordView } from './record.js';
 import type { SegmentStore } from './segment-store.js';
 
 /** The maximum number of failed draws, which hit large or non-local values. */
-const MOST_MISSES = 1_000;
-const MOST_VALUES = 10_000;
+const MAX_MISSES = 1_000;
+const MAX_VALUES = 10_000;
 
 /**
- * Returns copies of random values until they total about `mostBytes`.
+ * Returns copies of random values until they total about `maxBytes`.
  * @param random Returns a number from 0 up to but excluding 1.
  */
 export function sampleValues(
   stores: readonly SegmentStore[],
-  mostBytes: number,
+  maxBytes: number,
   random: () => number,
 ): readonly Uint8Array[] {
   const values: Uint8Array[] = [];
   let [bytes, misses] = [0, 0];
-  while (bytes < mostBytes && values.length < MOST_VALUES && misses < MOST_MISSES) {
+  while (bytes < maxBytes && values.length < MAX_VALUES && misses < MAX_MISSES) {
     const store = stores[Math.floor(random() * stores.length)];
     const value = store === undefined ? undefined : valueNear(store, Math.floor(random() * 2 ** 32) - 2 ** 31);
     if (value === undefined) misses++;

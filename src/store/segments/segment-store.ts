@@ -57,7 +57,7 @@ export class SegmentStore {
   readonly hashes: HashStore;
   readonly expirer: Expirer;
   readonly evictor: Evictor;
-  readonly room: SpaceAllocator;
+  readonly allocator: SpaceAllocator;
   /** Frees memory that is shared with other stores, in ecc mode. */
   private readonly reclaim: Reclaim;
   /** The result of the last successful lookup. It is valid until the next lookup or change. */
@@ -67,7 +67,7 @@ export class SegmentStore {
   private readonly maxValueBytes: number;
   private readonly refs = new RecordRefs();
   private readonly view = new RecordView();
-  private readonly makeSpaceFor = (sizeBytes: number): void => this.room.makeSpace(sizeBytes);
+  private readonly makeSpaceFor = (sizeBytes: number): void => this.allocator.makeSpace(sizeBytes);
   /** The latest time seen. */
   private clock = 0;
   /** How far the store's clock is ahead of the wall clock (log-clock.ts). It is replicated together with the clock. */
@@ -107,7 +107,7 @@ export class SegmentStore {
     this.expirer = new Expirer(this.partition, partialDeletes, this.values);
     const { partition, cap, placement, cleaner, values } = this;
     this.evictor = new Evictor({ partition, commands, cap, placement, cleaner, values, partialDeletes });
-    this.room = new SpaceAllocator(this);
+    this.allocator = new SpaceAllocator(this);
     const wallMs = (): number => this.clock - this.clockOffsetMs;
     const earliestExpiryMs = (): number =>
       this.expiryPause === undefined ? 0 : earliestExpiry(this.expiryPause, this.clock) - this.clockOffsetMs;
@@ -116,12 +116,18 @@ export class SegmentStore {
       commands,
       cap,
       placement,
-      room: this.room,
+      allocator: this.allocator,
       values,
       wallMs,
       earliestExpiryMs,
     });
-    this.reclaim = new Reclaim({ cap, cleaner, expirer: this.expirer, evictor: this.evictor, room: this.room });
+    this.reclaim = new Reclaim({
+      cap,
+      cleaner,
+      expirer: this.expirer,
+      evictor: this.evictor,
+      allocator: this.allocator,
+    });
     this.entry = new StoredEntry(this.partition, this.values, options.packer ?? new ValuePacker());
     this.adopt(options.state);
   }
@@ -205,19 +211,19 @@ export class SegmentStore {
     const kind = isLarge ? RECORD_HEAD : isPacked ? RECORD_PACKED : RECORD_VALUE;
     const size = recordBytes(kind, key.length, isLarge ? HEAD_VALUE_BYTES : value.length, expires);
     const totalBytes = isLarge ? this.largeBytes(key, value.length) : size;
-    this.room.admit(totalBytes, tag, key, this.clock);
+    this.allocator.admit(totalBytes, tag, key, this.clock);
     if (isLarge) {
       const run = this.values.beginRun(key, tag);
       try {
         this.values.addToRun(run, value, this.makeSpaceFor);
-        this.room.makeSpace(size);
+        this.allocator.makeSpace(size);
       } catch (error) {
         this.values.dropRun(run);
         throw error;
       }
       this.putRecord(kind, key, this.values.headOf(run), version, expiresAtMs, tag, size, size + run.fragmentBytes);
     } else {
-      this.room.makeSpace(size);
+      this.allocator.makeSpace(size);
       this.putRecord(kind, key, value, version, expiresAtMs, tag, size, size);
     }
     this.tidy(totalBytes);
@@ -262,8 +268,8 @@ export class SegmentStore {
    * @throws DcacheError STORE_FULL
    */
   admitGrowth(bytes: number, mayUseReserve = false): void {
-    if (mayUseReserve) this.room.admitConsumerGrowth(bytes, this.clock);
-    else this.room.admitGrowth(bytes, this.clock);
+    if (mayUseReserve) this.allocator.admitConsumerGrowth(bytes, this.clock);
+    else this.allocator.admitGrowth(bytes, this.clock);
   }
 
   /**
@@ -276,7 +282,7 @@ export class SegmentStore {
     this.checkSizes(key, totalBytes);
     this.advanceClock(nowMs);
     const tag = this.partition.keyTag(key);
-    this.room.admit(this.largeBytes(key, totalBytes), tag, key, this.clock);
+    this.allocator.admit(this.largeBytes(key, totalBytes), tag, key, this.clock);
     // `slice()` of a Buffer would not copy.
     return this.values.beginRun(new Uint8Array(key), tag);
   }
@@ -298,7 +304,7 @@ export class SegmentStore {
     this.advanceClock(nowMs);
     const { key, tag, fragmentBytes } = run;
     const size = recordBytes(RECORD_HEAD, key.length, HEAD_VALUE_BYTES, expiresAtMs > 0);
-    this.room.makeSpace(size);
+    this.allocator.makeSpace(size);
     this.putRecord(RECORD_HEAD, key, this.values.headOf(run), version, expiresAtMs, tag, size, size + fragmentBytes);
     this.tidy(size);
   }
@@ -350,7 +356,7 @@ export class SegmentStore {
     const { kind, number } = partition.found;
     assert(beginsKey(kind), 'a key was found by its first record');
     const size = recordBytes(kind, key.length, content.length, expiresAtMs > 0);
-    this.room.makeSpace(size);
+    this.allocator.makeSpace(size);
     const old = partition.find(tag, key, 0, key.length);
     if (old === 0) return false;
     const oldSize = partition.found.sizeBytes;
@@ -394,7 +400,7 @@ export class SegmentStore {
    */
   lose(numbers: readonly number[]): void {
     this.losses++;
-    this.values.news?.onAllChanged();
+    this.values.keyEvents?.onAllChanged();
     const byNumber = new Map(numbers.map((number) => [number, new RecordRefs()]));
     for (const { tag, location } of this.partition.recordsIn(new Set(numbers))) {
       byNumber.get(segmentOf(location))?.add(tag, location, 0);
@@ -436,7 +442,7 @@ export class SegmentStore {
   tick(nowMs: number, budgetBytes: number): void {
     this.advanceClock(nowMs);
     this.expirer.step(this.clock, budgetBytes);
-    if (this.hasToEvict) this.room.evictTo(this.cap.liveLimitBytes, budgetBytes);
+    if (this.hasToEvict) this.allocator.evictTo(this.cap.liveLimitBytes, budgetBytes);
     this.cleaner.step(budgetBytes);
     this.cap.settle();
   }

@@ -30,7 +30,7 @@ const FIRST_SLAB_BYTES = 1024 * 1024;
  * regions.
  */
 const KEPT_IDLE_SHARE = 1 / 16;
-const LEAST_KEPT_IDLE_BYTES = 4 * REGION_BYTES;
+const MIN_KEPT_IDLE_BYTES = 4 * REGION_BYTES;
 
 /** The operating system's control over the physical pages of slabs. */
 export interface SlabPages {
@@ -355,7 +355,7 @@ export class SlabPool {
   private maybeDrop(empty: Slab): void {
     if (this.slabs.filter(isLarge).length === 1 || !isLarge(empty)) return;
     const bytes = empty.touchedBytes.reduce((sum, touched) => sum + touched, 0);
-    const keptBytes = Math.max(LEAST_KEPT_IDLE_BYTES, this.blockBytesTotal * KEPT_IDLE_SHARE);
+    const keptBytes = Math.max(MIN_KEPT_IDLE_BYTES, this.blockBytesTotal * KEPT_IDLE_SHARE);
     if (this.idleBytes - bytes < keptBytes) return;
     this.slabs = this.slabs.filter((slab) => slab !== empty);
     this.reservedBytes -= SLAB_BYTES;

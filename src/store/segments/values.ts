@@ -36,7 +36,7 @@ import type { KeyEventBuffer } from '../watch/key-event-buffer.js';
  * stays empty.
  */
 export const MIN_FRAGMENT_BYTES = 2048;
-const MOST_COMPLETE_RUNS = 4096;
+const MAX_COMPLETE_RUNS = 4096;
 const NO_REFS = new RecordRefs();
 /** A collection with at most this many buckets is deleted in one step, because freeing it lazily would cost more. */
 const FEW_BUCKETS = 16;
@@ -44,7 +44,7 @@ const FEW_BUCKETS = 16;
  * If there is no memory for a lazy-free record, a collection with at most this many buckets is also deleted in one
  * step. Their list fits in one log entry.
  */
-const MOST_BUCKETS_AT_ONCE = 65_536;
+const MAX_BUCKETS_PER_STEP = 65_536;
 
 /**
  * The fragments 0..count-1 of `version` of a large value that is being written. The caller that began the run owns it.
@@ -62,7 +62,7 @@ export interface FragmentRun {
 
 export class Values {
   /** The buffer that is notified of each key that changes or is removed. It is not part of the state. */
-  news: KeyEventBuffer | undefined;
+  keyEvents: KeyEventBuffer | undefined;
   readonly remains: LazyFree;
   private readonly cap: MemoryCap;
   private readonly head = new RecordView();
@@ -149,7 +149,7 @@ export class Values {
       if (this.store.unsettled === 0) return true;
       remembers = false;
     }
-    if (this.completeRuns.size === MOST_COMPLETE_RUNS) this.completeRuns.clear();
+    if (this.completeRuns.size === MAX_COMPLETE_RUNS) this.completeRuns.clear();
     if (remembers) this.completeRuns.add(version);
     return false;
   }
@@ -184,7 +184,7 @@ export class Values {
    */
   put(key: Uint8Array, to: Location, tag: number, supersedes: RecordRefs, expiringBytes: number): void {
     this.commands.put(to, tag, supersedes);
-    this.news?.onPut(key, supersedes.count === 0);
+    this.keyEvents?.onPut(key, supersedes.count === 0);
     // This follows the command, so that each command starts with the counters of its predecessors.
     if (supersedes.count === 0) {
       this.keyTotal++;
@@ -204,7 +204,7 @@ export class Values {
     if (old === 0) return this.put(key, to, tag, refs, expiringBytes);
     const expires = store.found.expiresAtMs > 0;
     // In raft mode an expired key may still be stored when it is overwritten.
-    if (expires && store.found.expiresAtMs <= nowMs) this.tellEnd(store.found, 'expire');
+    if (expires && store.found.expiresAtMs <= nowMs) this.emitRemoval(store.found, 'expire');
     const view = store.found.kind === RECORD_HASH_HEAD ? head : store.found;
     if (view === head) store.readAt(old, head);
     if (!this.leavesRemains(view)) {
@@ -260,10 +260,10 @@ export class Values {
    * Reports that the value whose first record is `view` is about to be removed. Leftovers of a flush or an earlier
    * removal no longer count as keys.
    */
-  private tellEnd(view: RecordView, reason: RemoveReason): void {
-    if (this.news === undefined || !beginsKey(view.kind) || this.store.isFlushed(view)) return;
-    if (reason !== 'delete') this.news.watch.onRemoved(reason, view);
-    if (this.news.isWanted) this.news.onEnded(view.key(), reason);
+  private emitRemoval(view: RecordView, reason: RemoveReason): void {
+    if (this.keyEvents === undefined || !beginsKey(view.kind) || this.store.isFlushed(view)) return;
+    if (reason !== 'delete') this.keyEvents.watch.onRemoved(reason, view);
+    if (this.keyEvents.isWanted) this.keyEvents.onEnded(view.key(), reason);
   }
 
   /**
@@ -282,7 +282,7 @@ export class Values {
    * @param bytes The size of the entire value.
    */
   private endKey(view: RecordView, bytes: number, reason: RemoveReason): void {
-    this.tellEnd(view, reason);
+    this.emitRemoval(view, reason);
     this.commands.remove(this.refs, reason);
     // Flushed records are no longer counted.
     if (this.store.isFlushed(view)) return;
@@ -294,7 +294,7 @@ export class Values {
   private leavesRemains(view: RecordView): boolean {
     if (view.kind !== RECORD_HASH_HEAD) return false;
     const { count } = decodeHeadValue(view);
-    if (count > MOST_BUCKETS_AT_ONCE) return true;
+    if (count > MAX_BUCKETS_PER_STEP) return true;
     // Overflow records are found through their buckets, which only lazy freeing has repaired if they are damaged.
     const isMuch = count > FEW_BUCKETS || decodeHashHead(view).overflowBytes > 0;
     return (this.cap.knowsCollections && isMuch && this.remains.hasPlaceFor(view)) || !this.isWhole(view);

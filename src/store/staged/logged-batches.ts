@@ -97,7 +97,9 @@ export class LoggedBatches {
     }
     return decisions.attempt(() => {
       store.admitGrowth(reservedBytes, planned.mayUseReserve);
-      store.room.asPromised(() => executeStaged(store, suspended.map(suspendTtl), (write) => decisions.write(write)));
+      store.allocator.asPromised(() =>
+        executeStaged(store, suspended.map(suspendTtl), (write) => decisions.write(write)),
+      );
       batch.add(copyBytes(planned.bytes), planned.isLast);
       this.all.set(id, batch);
       store.cap.reservedBytes = this.reservedBytes;
@@ -113,13 +115,13 @@ export class LoggedBatches {
     if (batch.pieces.size === 0 && this.all.delete(id)) this.endCount++;
     store.cap.reservedBytes = this.reservedBytes;
     // The step is executed even if cleaning cannot free this much (I53).
-    decisions.attempt(() => store.room.promise(step.reservedBytes, 0));
-    const rejection = store.room.asPromised(() =>
+    decisions.attempt(() => store.allocator.promise(step.reservedBytes, 0));
+    const rejection = store.allocator.asPromised(() =>
       executeStaged(store, joinEdits(writes), (write) =>
         write.type === 'set' && value.length > 0 ? setFromParts(decisions, write, value) : decisions.write(write),
       ),
     );
-    store.values.news?.onEvents(events);
+    store.values.keyEvents?.onEvents(events);
     return rejection ?? DONE;
   }
 }

@@ -5,7 +5,7 @@
 import { ByteWriter } from '../../base/byte-writer.js';
 import { bytesEqual, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { groupsOf } from '../../base/groups.js';
-import { forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
+import { forEachPaced, ITEMS_PER_PIECE, mapPaced, type Paced } from '../../base/paced.js';
 import { fieldBytes } from '../hashes/fields.js';
 import { type Effects, NO_EFFECTS, writeEffects } from '../log/effects.js';
 import { WRITE_OVERHEAD_BYTES } from '../log/write-batch.js';
@@ -62,7 +62,7 @@ export function* planBatch(effects: BatchEffects, sizes: StepSizes): Paced<Itera
       for (const part of partsOf(write, sizes)) {
         writes.push(part);
         totalBytes += requestBytes(part);
-        if ((items += itemsOf(part)) < ITEMS_A_PIECE) continue;
+        if ((items += itemsOf(part)) < ITEMS_PER_PIECE) continue;
         items = 0;
         yield;
       }
@@ -71,7 +71,7 @@ export function* planBatch(effects: BatchEffects, sizes: StepSizes): Paced<Itera
   for (const each of ttls.keys) {
     const recreated = stored(toLatin1(each.key))?.recreate?.();
     if (recreated !== undefined) yield* add(recreated);
-    else if (suspended.push(each) % ITEMS_A_PIECE === 0) yield;
+    else if (suspended.push(each) % ITEMS_PER_PIECE === 0) yield;
   }
   yield* add(withExplicitCreation(effects));
   yield* add(yield* mapPaced(ttls.renamed, restoreTtl));

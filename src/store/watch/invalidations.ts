@@ -13,8 +13,8 @@ export class Invalidation {
     return this.listeners === undefined;
   }
 
-  /** Registers a listener for completion. Call it only before the invalidation is over. */
-  whenOver(listener: () => void): void {
+  /** Registers a listener for completion. Call it only before the invalidation is complete. */
+  whenComplete(listener: () => void): void {
     this.listeners?.push(listener);
   }
 
@@ -30,7 +30,7 @@ export class Invalidation {
 
 export const NO_INVALIDATIONS: readonly Invalidation[] = [];
 
-export function areOver(recalls: readonly Invalidation[]): boolean {
+export function areComplete(recalls: readonly Invalidation[]): boolean {
   return recalls.length === 0 || recalls.every(({ isOver }) => isOver);
 }
 
@@ -60,7 +60,7 @@ export class PendingInvalidations {
     const recalls = this.byTag.get(tag) ?? new Set();
     if (recall.isOver || recalls.has(recall)) return;
     this.byTag.set(tag, recalls.add(recall));
-    recall.whenOver(() => {
+    recall.whenComplete(() => {
       recalls.delete(recall);
       if (recalls.size === 0) this.byTag.delete(tag);
       this.onOver();

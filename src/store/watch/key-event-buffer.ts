@@ -7,7 +7,7 @@
 import { copyBytes, toLatin1 } from '../../base/bytes.js';
 import type { KeyEvent, KvReply, KvRequest } from '../requests.js';
 import type { RemoveReason } from '../segments/location-commands.js';
-import { areOver, NO_INVALIDATIONS, type Invalidation } from './invalidations.js';
+import { areComplete, NO_INVALIDATIONS, type Invalidation } from './invalidations.js';
 import { eventsOf } from './key-events.js';
 import type { KeyState, KeyWatch } from './key-watch.js';
 
@@ -118,9 +118,9 @@ export class KeyEventBuffer {
 
   onCommitted(index: number): void {
     if (this.decided.length === 0) return;
-    const first = this.decided.findIndex((each) => each.index > index || !areOver(each.recalls));
+    const first = this.decided.findIndex((each) => each.index > index || !areComplete(each.recalls));
     const count = first < 0 ? this.decided.length : first;
-    for (const { events } of this.decided.splice(0, count)) for (const event of events) this.watch.tell(event);
+    for (const { events } of this.decided.splice(0, count)) for (const event of events) this.watch.emit(event);
   }
 
   /**
@@ -132,7 +132,7 @@ export class KeyEventBuffer {
     if (this.fresh.length === 0) return;
     const events = this.fresh;
     this.fresh = [];
-    if (isOwn) for (const event of events) this.watch.tell(event);
+    if (isOwn) for (const event of events) this.watch.emit(event);
   }
 
   /** Notifies the key's watchers and invalidates its copies. */

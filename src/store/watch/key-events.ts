@@ -96,9 +96,9 @@ function ofFields(change: HashChange, count: number, isGone: boolean): readonly 
   const { type, of = 'hash' } = change;
   // The commands of other types emit their own events, and the remaining changes move a collection.
   if ((of !== 'hash' && of !== 'set') || type === 'edit' || type === 'rename') return [['g', 'restore']];
-  const goesByCount =
+  const dependsOnCount =
     of === 'set' || type === 'remove' || type === 'sweep' || (change.type === 'set' && change.onlyNew === true);
-  if (goesByCount && count === 0) return [];
+  if (dependsOnCount && count === 0) return [];
   const done: Happening = of === 'set' ? ['s', type === 'remove' ? 'srem' : 'sadd'] : ['h', OF_HASHES[type]];
   return isGone ? [done, DELETED] : [done];
 }

@@ -29,9 +29,9 @@ export interface KeyWatcher {
 }
 
 export class KeyWatch {
-  /** Is told, in the middle of a change, the borrowed key of a hash with expired fields (hashes/field-expiry.ts). */
+  /** Receives, in the middle of a change, the borrowed key of a hash with expired fields (hashes/field-expiry.ts). */
   onSweepDue: (key: Uint8Array) => void = () => undefined;
-  /** Is told of each key that expires or is evicted, for the statistics. The record is borrowed. */
+  /** Is called for each key that expires or is evicted, for the statistics. The record is borrowed. */
   onRemoved: (reason: 'expire' | 'evict', record: { key(): Uint8Array }) => void = () => undefined;
   /** The watchers by key in Latin-1. No set is empty. */
   private readonly watchers = new Map<string, Set<KeyWatcher>>();
@@ -68,7 +68,7 @@ export class KeyWatch {
   }
 
   /** Publishes an event whose change is committed. */
-  tell(event: KeyEvent): void {
+  emit(event: KeyEvent): void {
     this.onEvent(event);
   }
 

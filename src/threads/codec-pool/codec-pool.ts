@@ -39,7 +39,7 @@ const IDLE_TIMEOUT_MS = 10_000;
 const BATCH_TIMEOUT_MS = 60_000;
 const CLOSE_TIMEOUT_MS = 10_000;
 /** The approximate main-thread cost of dispatching a batch and handling its completion. */
-const LEAST_BATCH_MICROSECONDS = 100;
+const MIN_BATCH_MICROSECONDS = 100;
 /** Up to this duration an urgent job finishes sooner on this thread, whose event loop can tolerate that delay. */
 const MAX_INLINE_MICROSECONDS = 400;
 /** The maximum number of jobs per batch. Another thread helps only if there are more. */
@@ -105,7 +105,7 @@ export class CodecPool implements RebuildPool {
     while (waiting.length > 0 && this.batchesInFlight < options.threads) {
       if (this.batchesInFlight > 0 && waiting.length < MAX_BATCH_JOBS) return;
       const batch = waiting.splice(0, MAX_BATCH_JOBS);
-      if (this.estimate(batch) >= LEAST_BATCH_MICROSECONDS) void this.runThere(batch);
+      if (this.estimate(batch) >= MIN_BATCH_MICROSECONDS) void this.runThere(batch);
       else for (const task of batch) this.runHere(task);
     }
   }

@@ -12,11 +12,11 @@ import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 import { bytes, smallStore } from '../../store/store-fixture.js';
 
 const TIMINGS = {
-  lookMs: 10,
+  checkIntervalMs: 10,
   againMs: 100,
   renewMs: 1_000,
   changedMs: 20,
-  leastStoredBytes: 1_000,
+  minStoredBytes: 1_000,
   sampleBytes: 5_000,
 };
 

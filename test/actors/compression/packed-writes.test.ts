@@ -12,7 +12,7 @@ packer.take([{ number: 1, bytes: VALUE }], 1);
 
 function writes(isOn = true): PackedWrites {
   const rules = { isOn, exceptPrefixes: [bytes('csrf:'), bytes('tokens:')] };
-  return new PackedWrites({ packer, rules, mostBytes: 1_000, metrics: NULL_METRICS });
+  return new PackedWrites({ packer, rules, maxBytes: 1_000, metrics: NULL_METRICS });
 }
 
 const set = (key: string): Extract<KeyWrite, { type: 'set' }> => ({

@@ -11,7 +11,7 @@ let asked: Uint8Array[];
 let emitted: Users[];
 let users: { current: Users };
 let outlook: VersionOutlook;
-let news: CatchUp;
+let keyEvents: CatchUp;
 
 const newNews = (incarnation = INCARNATION): CatchUp => {
   const raft = { readIndex: (context: Uint8Array) => void asked.push(context) };
@@ -24,56 +24,56 @@ const newNews = (incarnation = INCARNATION): CatchUp => {
 beforeEach(() => {
   [asked, emitted, users] = [[], [], { current: NO_USERS }];
   outlook = 'settled';
-  news = newNews();
+  keyEvents = newNews();
 });
 
 test('users are emitted once this node has applied what was committed before it began', () => {
-  news.onLeader();
-  news.onReadState({ context: asked[0] ?? new Uint8Array(), index: 5 });
-  news.onApplied(4);
+  keyEvents.onLeader();
+  keyEvents.onReadState({ context: asked[0] ?? new Uint8Array(), index: 5 });
+  keyEvents.onApplied(4);
   expect(emitted).toEqual([]);
   users.current = ANN;
-  news.onApplied(5);
-  news.onApplied(6);
+  keyEvents.onApplied(5);
+  keyEvents.onApplied(6);
   expect(emitted).toEqual([ANN]);
   users.current = NO_USERS;
-  news.onApplied(7);
+  keyEvents.onApplied(7);
   expect(emitted).toEqual([ANN, NO_USERS]);
 });
 
 test('an empty list of users is emitted too, immediately if the node has caught up', () => {
-  news.onLeader();
-  news.onReadState({ context: asked[0] ?? new Uint8Array(), index: 3 });
+  keyEvents.onLeader();
+  keyEvents.onReadState({ context: asked[0] ?? new Uint8Array(), index: 3 });
   expect(emitted).toEqual([NO_USERS]);
 });
 
 test('the question is repeated until it is answered, and an answer to another life is none', () => {
-  for (let tick = 0; tick < 10; tick++) news.onTick();
+  for (let tick = 0; tick < 10; tick++) keyEvents.onTick();
   expect(asked).toHaveLength(2);
   const context = asked[0] ?? new Uint8Array();
   expect(newNews(INCARNATION + 1).onReadState({ context, index: 3 })).toBe(false);
   expect(emitted).toEqual([]);
-  expect(news.onReadState({ context, index: 3 })).toBe(true);
-  for (let tick = 0; tick < 10; tick++) news.onTick();
-  news.onLeader();
+  expect(keyEvents.onReadState({ context, index: 3 })).toBe(true);
+  for (let tick = 0; tick < 10; tick++) keyEvents.onTick();
+  keyEvents.onLeader();
   expect(asked).toHaveLength(2);
 });
 
 test('a node of a new cluster has caught up only once the version has risen', () => {
   outlook = 'rising';
-  news.onLeader();
-  news.onReadState({ context: asked[0] ?? new Uint8Array(), index: 3 });
-  for (let tick = 0; tick < 100; tick++) news.onTick();
+  keyEvents.onLeader();
+  keyEvents.onReadState({ context: asked[0] ?? new Uint8Array(), index: 3 });
+  for (let tick = 0; tick < 100; tick++) keyEvents.onTick();
   expect(emitted).toEqual([]);
   outlook = 'settled';
-  news.onApplied(4);
+  keyEvents.onApplied(4);
   expect(emitted).toEqual([NO_USERS]);
 });
 
 test.each(['rising', 'unclear'] as const)('a version that stays %s is not awaited for ever', (given) => {
   outlook = given;
-  news.onLeader();
-  news.onReadState({ context: asked[0] ?? new Uint8Array(), index: 3 });
-  for (let tick = 0; tick < 200; tick++) news.onTick();
+  keyEvents.onLeader();
+  keyEvents.onReadState({ context: asked[0] ?? new Uint8Array(), index: 3 });
+  for (let tick = 0; tick < 200; tick++) keyEvents.onTick();
   expect(emitted).toEqual([NO_USERS]);
 });

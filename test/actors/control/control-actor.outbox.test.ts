@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from 'vitest';
-import { EventOutbox, PATIENCE_MS } from '../../../src/actors/control/control-actor.js';
+import { EventOutbox, MAX_WAIT_MS } from '../../../src/actors/control/control-actor.js';
 import type { ControlEvent } from '../../../src/actors/control/events.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
@@ -25,10 +25,10 @@ test('what can wait leaves ahead of the next event that cannot', () => {
 
 test('without such an event it leaves a few milliseconds later, once', async () => {
   outbox.emitLater(proposed(1));
-  await scheduler.advance(PATIENCE_MS - 1);
+  await scheduler.advance(MAX_WAIT_MS - 1);
   expect(sent).toEqual([]);
   await scheduler.advance(1);
   expect(sent).toEqual([proposed(1)]);
-  await scheduler.advance(10 * PATIENCE_MS);
+  await scheduler.advance(10 * MAX_WAIT_MS);
   expect(sent).toEqual([proposed(1)]);
 });

@@ -72,7 +72,7 @@ class Fixture {
     };
     this.control = new ControlActor(
       {
-        speaker: { ...SELF, incarnation },
+        nodeIdentity: { ...SELF, incarnation },
         founders: [],
         timings: { tickMs: 50, heartbeatTicks: 2, electionTicks: 6, hangMs: 500 },
         seed: 1,

@@ -15,7 +15,7 @@ import { EMPTY_REPORT, type DataReport, type GroupEpoch } from '../../../src/clu
 import type { LeaseGrant } from '../../../src/cluster/leases/lease-holder.js';
 import type { ClusterView } from '../../../src/cluster/view.js';
 import { EMPTY_CONF_STATE } from '../../../src/raft/types.js';
-import { founders, speaker, CLUSTER } from '../../cluster/some-members.js';
+import { founders, nodeIdentity, CLUSTER } from '../../cluster/some-members.js';
 import { MemoryRaftLog } from '../../raft/memory-raft-log.js';
 import { MemorySnapshotFiles } from '../../support/memory-snapshot-files.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
@@ -55,7 +55,7 @@ export class EccNode {
     const addresses = { controlAddress: `127.0.0.1:${7200 + raftId}`, dataAddress: `127.0.0.1:${7300 + raftId}` };
     this.control = new ControlActor(
       {
-        speaker: speaker(nodeId, { mode: 'ecc', incarnation, k, m, ...addresses }),
+        nodeIdentity: nodeIdentity(nodeId, { mode: 'ecc', incarnation, k, m, ...addresses }),
         founders: founders(...names),
         timings: { tickMs: 50, heartbeatTicks: 2, electionTicks: 6, hangMs: 2_000 },
         seed: raftId,

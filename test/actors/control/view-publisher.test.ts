@@ -4,7 +4,7 @@ import { buildView } from '../../../src/actors/control/view-publisher.js';
 import { DEFAULT_ECC_TIMINGS } from '../../../src/cluster/leases/ecc-timings.js';
 import type { ClusterView } from '../../../src/cluster/view.js';
 import { EMPTY_CONF_STATE } from '../../../src/raft/types.js';
-import { founders, speaker } from '../../cluster/some-members.js';
+import { founders, nodeIdentity } from '../../cluster/some-members.js';
 
 interface Cluster {
   /** Raft ids; those that are up beside node 1, which is asked. */
@@ -22,7 +22,7 @@ function presence({ voters, learners = [], up, k }: Cluster): Partial<ClusterVie
     up: present,
     missing,
   } = buildView({
-    speaker: speaker('n1', { raftId: 1 }),
+    nodeIdentity: nodeIdentity('n1', { raftId: 1 }),
     softState: { leader: 1, role: 'leader' },
     term: 1,
     confState: { ...EMPTY_CONF_STATE, voters, learners },

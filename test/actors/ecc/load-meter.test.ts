@@ -6,25 +6,25 @@ const MINUTE = 60 * SECOND;
 
 describe('the load of places', () => {
   let nowMs = 0;
-  let processorMs = 0;
+  let cpuTimeMs = 0;
   let meter = new LoadMeter(() => 0);
   /** Answered by group. */
   const requests = new Map<number, number>();
 
   beforeEach(() => {
-    nowMs = processorMs = 0;
+    nowMs = cpuTimeMs = 0;
     requests.clear();
-    meter = new LoadMeter(() => processorMs);
+    meter = new LoadMeter(() => cpuTimeMs);
   });
 
   /** @param rates requests a second by group. @param busy part of a processor that the node takes */
   function pass(ms: number, busy: number, rates: Readonly<Record<number, number>>): void {
     for (const endMs = nowMs + ms; nowMs < endMs; nowMs += SECOND) {
-      meter.look(nowMs, () => [...requests].map(([group, count]) => ({ group, bytes: group * 100, requests: count })));
+      meter.check(nowMs, () => [...requests].map(([group, count]) => ({ group, bytes: group * 100, requests: count })));
       for (const [group, rate] of Object.entries(rates)) {
         requests.set(Number(group), (requests.get(Number(group)) ?? 0) + rate);
       }
-      processorMs += busy * SECOND;
+      cpuTimeMs += busy * SECOND;
     }
   }
 

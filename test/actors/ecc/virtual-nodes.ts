@@ -71,7 +71,7 @@ export class VirtualNode {
     const codecOf = (k: number, m: number): ErasureCodec => new ErasureCodec(erasureCode(k, m), loopKernel);
     const { images, journal } = values.read({ pool: restoredImages.pool, layout: STANDARD_LAYOUT, codecOf });
     for (const image of images) restoredImages.add(image);
-    this.saved = restoredImages.lives;
+    this.saved = restoredImages.incarnations;
     this.side = new ShardStore({
       restoredImages,
       disk: { disk: this.disk, rules: nodes.diskRules, persist: () => nodes.persist },
@@ -86,7 +86,7 @@ export class VirtualNode {
         this.looks++;
         return this.lease;
       },
-      processorMs: () => 0,
+      cpuTimeMs: () => 0,
       files: this.files,
       recoveryRate: Infinity,
       memoryRules,

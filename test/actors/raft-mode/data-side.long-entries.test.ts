@@ -70,7 +70,7 @@ beforeEach(async () => {
   scheduler = new VirtualScheduler();
   [submitted, log, turns, snapshotIndex] = [[], [], [], undefined];
   const watch = new KeyWatch();
-  stateMachine = new StateMachine(new SegmentKvStore({ news: new KeyEventBuffer(watch) }));
+  stateMachine = new StateMachine(new SegmentKvStore({ keyEvents: new KeyEventBuffer(watch) }));
   router = new Router({
     stateMachine,
     forwarder: { forward: () => undefined },

@@ -80,7 +80,7 @@ beforeEach(() => {
   memoryRules = NO_CAP;
   packer = new ValuePacker();
   const rules = { isOn: true, exceptPrefixes: [] };
-  const writes = new PackedWrites({ packer, rules, mostBytes: 1_000, metrics: NULL_METRICS });
+  const writes = new PackedWrites({ packer, rules, maxBytes: 1_000, metrics: NULL_METRICS });
   const repacking = new LoggedRepacking({
     writes,
     dictionaries: () => NO_DICTIONARIES,

@@ -62,7 +62,7 @@ beforeEach(() => {
   scheduler = new VirtualScheduler();
   [submitted, forwarded, applied, questions, clockAheadMs] = [[], [], 0, [], 0];
   const watch = new KeyWatch();
-  store = new SegmentKvStore({ news: new KeyEventBuffer(watch) });
+  store = new SegmentKvStore({ keyEvents: new KeyEventBuffer(watch) });
   router = new Router({
     stateMachine: new StateMachine(store),
     forwarder: { forward: (_, request) => void forwarded.push(request) },

@@ -3,7 +3,7 @@ import { Worker } from 'node:worker_threads';
 import { afterEach, beforeAll, expect, test, vi } from 'vitest';
 import { newPublishedNumbers, NumbersReader, NumbersWriter } from '../../../src/actors/runtime/published-numbers.js';
 import { requireBuild } from '../../support/dist.js';
-import { PATIENCE_MS } from '../../support/until.js';
+import { MAX_WAIT_MS } from '../../support/until.js';
 
 beforeAll(requireBuild);
 afterEach(() => vi.restoreAllMocks());
@@ -81,7 +81,7 @@ test('a reader never sees half of a group while another thread publishes', async
   let torn = 0;
   let backwards = 0;
   let last = reader.read();
-  const deadline = performance.now() + PATIENCE_MS;
+  const deadline = performance.now() + MAX_WAIT_MS;
   while (different < 3_000 && performance.now() < deadline) {
     const group = reader.read();
     if (group === last) continue;

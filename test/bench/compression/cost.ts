@@ -14,7 +14,7 @@ export interface CostRow {
   readonly get: number;
 }
 
-const VALUES_A_ROUND = 20_000;
+const VALUES_PER_ROUND = 20_000;
 
 /** @param values of about one length; half of them make the dictionary, the other half is packed with it */
 export function measureCost(values: readonly Uint8Array[], rounds: number): CostRow {
@@ -28,12 +28,12 @@ export function measureCost(values: readonly Uint8Array[], rounds: number): Cost
   const microseconds = (work: (pair: (typeof pairs)[number]) => void): number => {
     const times = Array.from({ length: rounds }, () => {
       const before = process.cpuUsage();
-      for (let i = 0; i < VALUES_A_ROUND; i++) {
+      for (let i = 0; i < VALUES_PER_ROUND; i++) {
         const pair = pairs[i % pairs.length];
         if (pair !== undefined) work(pair);
       }
       const { user, system } = process.cpuUsage(before);
-      return (user + system) / VALUES_A_ROUND;
+      return (user + system) / VALUES_PER_ROUND;
     });
     return median(times);
   };

@@ -16,11 +16,11 @@ export interface GroupsRow extends Held {
   readonly entries: number;
 }
 
-export async function measureGroups(plan: GroupsPlan, say: (line: string) => void): Promise<GroupsRow[]> {
+export async function measureGroups(plan: GroupsPlan, print: (line: string) => void): Promise<GroupsRow[]> {
   const { code, size, entries, capsMib } = plan;
   const rows: GroupsRow[] = [];
   for (const capMib of capsMib) {
-    const held = await heldBy(eccShape(code), size, [entries], say, { 'max-memory': `${capMib}mb` });
+    const held = await heldBy(eccShape(code), size, [entries], print, { 'max-memory': `${capMib}mb` });
     rows.push(...held.map((row) => ({ ...row, capMib, entries })));
   }
   return rows;

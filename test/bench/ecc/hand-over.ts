@@ -47,10 +47,10 @@ const LANES = 8;
 const QUIET_MS = 1_500;
 const RETURN_DEADLINE_MS = 120_000;
 
-export async function measureHandOvers(plan: HandOverPlan, say: (line: string) => void): Promise<HandOverRow[]> {
+export async function measureHandOvers(plan: HandOverPlan, print: (line: string) => void): Promise<HandOverRow[]> {
   const rows: HandOverRow[] = [];
   for (const shape of [eccShape(plan.code), raftShape(plan.code)]) {
-    const samples = await measureMode(shape, plan.rounds, say);
+    const samples = await measureMode(shape, plan.rounds, print);
     for (const phase of PHASES) rows.push(rowOf(shape.mode, phase, samples.get(phase) ?? []));
   }
   return rows;
@@ -59,7 +59,7 @@ export async function measureHandOvers(plan: HandOverPlan, say: (line: string) =
 async function measureMode(
   shape: ClusterShape,
   rounds: number,
-  say: (line: string) => void,
+  print: (line: string) => void,
 ): Promise<ReadonlyMap<Phase, readonly Sample[]>> {
   const cluster = await ProcessCluster.start(shape);
   const client = new DcacheClient({ endpoints: cluster.endpoints, codec: bufferCodec, timeoutMs: 20_000 });
@@ -71,7 +71,7 @@ async function measureMode(
         samples.get(phase)?.push(sample);
         const { stallMs, tookMs, failures } = sample;
         const failed = failures.length === 0 ? '' : `, FAILED: ${[...new Set(failures)].join(', ')}`;
-        say(`${shape.mode}, round ${round}: ${phase}: ${stallMs.toFixed(0)} ms in ${tookMs.toFixed(0)} ms${failed}`);
+        print(`${shape.mode}, round ${round}: ${phase}: ${stallMs.toFixed(0)} ms in ${tookMs.toFixed(0)} ms${failed}`);
       });
     }
   } finally {

@@ -45,12 +45,12 @@ const POLL_MS = 400;
 const SETTLE_DEADLINE_MS = 60_000;
 
 /** Clusters run one after the other: the largest ones take gigabytes. */
-export async function measureMemory(plan: MemoryPlan, say: (line: string) => void): Promise<MemoryRow[]> {
+export async function measureMemory(plan: MemoryPlan, print: (line: string) => void): Promise<MemoryRow[]> {
   const rows: MemoryRow[] = [];
   for (const code of plan.codes) {
     for (const size of plan.sizes) {
-      const ecc = await heldBy(eccShape(code), size, plan.counts, say);
-      const raft = await heldBy(raftShape(code), size, plan.counts, say);
+      const ecc = await heldBy(eccShape(code), size, plan.counts, print);
+      const raft = await heldBy(raftShape(code), size, plan.counts, print);
       for (const [i, entries] of plan.counts.entries()) {
         const [inEcc, inRaft] = [ecc[i], raft[i]];
         if (inEcc !== undefined && inRaft !== undefined) rows.push(rowOf(code, size, entries, inEcc, inRaft));
@@ -83,7 +83,7 @@ export async function heldBy(
   shape: ClusterShape,
   size: EntrySize,
   counts: readonly number[],
-  say: (line: string) => void,
+  print: (line: string) => void,
   flags: NodeFlags = {},
 ): Promise<Held[]> {
   const cluster = await ProcessCluster.start(shape, flags);
@@ -94,7 +94,7 @@ export async function heldBy(
   try {
     let from = 0;
     for (const count of counts) {
-      say(`${shape.mode}, ${shape.nodes} nodes: ${count} entries of ${size.keyBytes} + ${size.valueBytes} bytes`);
+      print(`${shape.mode}, ${shape.nodes} nodes: ${count} entries of ${size.keyBytes} + ${size.valueBytes} bytes`);
       await fill(client, size, from, count);
       held.push(await settled(cluster, client, count));
       if ((await client.get(keyOf(size, count - 1)))?.length !== size.valueBytes)

@@ -47,7 +47,7 @@ const BEFORE_MS = 2_000;
 const AFTER_MS = 6_000;
 const RECOVERY_DEADLINE_MS = 120_000;
 
-export async function measureStalls({ code, rounds }: StallPlan, say: (line: string) => void): Promise<StallRow[]> {
+export async function measureStalls({ code, rounds }: StallPlan, print: (line: string) => void): Promise<StallRow[]> {
   const cluster = await ProcessCluster.start(eccShape(code));
   const client = new DcacheClient({ endpoints: cluster.endpoints, codec: bufferCodec, timeoutMs: 20_000 });
   const samples = new Map<Victim, Sample[]>(VICTIMS.map((victim) => [victim, []]));
@@ -58,7 +58,7 @@ export async function measureStalls({ code, rounds }: StallPlan, say: (line: str
         const sample = await killUnderLoad(cluster, client, victim);
         samples.get(victim)?.push(sample);
         const { setMs, getMs } = sample;
-        say(`round ${round} of ${rounds}, ${victim} killed: set ${setMs.toFixed(0)} ms, get ${getMs.toFixed(0)} ms`);
+        print(`round ${round} of ${rounds}, ${victim} killed: set ${setMs.toFixed(0)} ms, get ${getMs.toFixed(0)} ms`);
       }
     }
   } finally {

@@ -9,7 +9,7 @@ import type { StallRow } from './stall.js';
 const MIB = 1024 * 1024;
 
 /** Of raft mode with as many nodes, at every size. */
-const MOST_OF_RAFT = 0.6;
+const MAX_OF_RAFT = 0.6;
 
 /** Largest ratio to the floor that the design allows for values of a size; it says nothing about smaller ones. */
 function mostOfFloor(valueBytes: number): number | undefined {
@@ -29,7 +29,7 @@ export function memoryTable(rows: readonly MemoryRow[]): string {
       row.ecc.toFixed(1),
       row.raft.toFixed(1),
       judged(row.eccToFloor, mostOfFloor(row.valueBytes)),
-      judged(row.eccToRaft, MOST_OF_RAFT),
+      judged(row.eccToRaft, MAX_OF_RAFT),
       `${(row.eccResidentBytes / MIB).toFixed(0)} / ${(row.raftResidentBytes / MIB).toFixed(0)}`,
     ]),
   );
@@ -51,7 +51,7 @@ export function partsTable(rows: readonly MemoryRow[]): string {
 }
 
 /** Of as much as with one group a node. */
-const MOST_FOR_GROUPS = 1.05;
+const MAX_FOR_GROUPS = 1.05;
 
 export function groupsTable(rows: readonly GroupsRow[]): string {
   const [few] = rows;
@@ -62,8 +62,8 @@ export function groupsTable(rows: readonly GroupsRow[]): string {
       entries,
       presentBytes(bytes),
       presentBytes(residentBytes),
-      judged(bytes / (few?.bytes ?? bytes), MOST_FOR_GROUPS),
-      judged(residentBytes / (few?.residentBytes ?? residentBytes), MOST_FOR_GROUPS),
+      judged(bytes / (few?.bytes ?? bytes), MAX_FOR_GROUPS),
+      judged(residentBytes / (few?.residentBytes ?? residentBytes), MAX_FOR_GROUPS),
     ]),
   );
   return `Memory of the whole cluster by its number of groups\n\n${table}`;

@@ -3,7 +3,7 @@ import { Redis } from 'ioredis';
 import { Prng } from '../../../src/base/prng.js';
 
 const AT_ONCE = 8;
-const MOST_STRING_BYTES = 1_500;
+const MAX_STRING_BYTES = 1_500;
 const LARGE_BYTES = [50_000, 200_000, 1_000_000] as const;
 /** Hashes are as many as this part of all keys, and have up to so many fields. */
 const HASHES_SHARE = 1 / 20;
@@ -74,9 +74,9 @@ export class FullCacheLoad {
     const hash = `hash:${prng.below(this.keys * HASHES_SHARE)}`;
     const kind = prng.below(10_000);
     if (kind < 4_500) pipeline.get(`key:${number}`);
-    else if (kind < 7_000) pipeline.set(`key:${number}`, 'v'.repeat(prng.below(MOST_STRING_BYTES)));
+    else if (kind < 7_000) pipeline.set(`key:${number}`, 'v'.repeat(prng.below(MAX_STRING_BYTES)));
     else if (kind < 7_500)
-      pipeline.set(`key:${number}`, 'v'.repeat(prng.below(MOST_STRING_BYTES)), 'PX', prng.between(1_000, 600_000));
+      pipeline.set(`key:${number}`, 'v'.repeat(prng.below(MAX_STRING_BYTES)), 'PX', prng.between(1_000, 600_000));
     else if (kind < 9_000) pipeline.hset(hash, `field:${prng.below(FIELDS)}`, 'f'.repeat(prng.below(80)));
     else if (kind < 9_300) pipeline.hgetall(hash);
     else if (kind < 9_600) pipeline.eval(COUNT_SCRIPT, 1, `count:${number}`, 60_000);

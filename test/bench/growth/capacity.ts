@@ -31,7 +31,7 @@ export interface Taken {
 /** Before and after it has grown. */
 export async function measureCapacity(
   { shape, capMib, added }: CapacityPlan,
-  say: (line: string) => void,
+  print: (line: string) => void,
 ): Promise<readonly [Taken, Taken]> {
   const cluster = await ProcessCluster.start(shape, { 'max-memory': `${capMib}mb`, eviction: 'noeviction' });
   // Every key has one writer, so that a write may be sent again.
@@ -47,11 +47,11 @@ export async function measureCapacity(
     return { nodes: report.nodes.length, groups: report.map?.groups.length ?? 0, bytes, seconds, report };
   };
   try {
-    say(`${shape.nodes} nodes of ${capMib} MiB are filled`);
+    print(`${shape.nodes} nodes of ${capMib} MiB are filled`);
     const before = await fill();
-    say(`${added} more are added`);
+    print(`${added} more are added`);
     const { moves, movingSeconds } = await growBy(cluster, added, () => undefined);
-    say(`${moves} places have moved in ${movingSeconds.toFixed(0)} s; filling goes on`);
+    print(`${moves} places have moved in ${movingSeconds.toFixed(0)} s; filling goes on`);
     const after = await fill();
     const count = await client.count();
     if (count !== entries.taken) throw new Error(`${count} of ${entries.taken} entries are there`);

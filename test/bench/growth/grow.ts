@@ -7,7 +7,7 @@ import type { ClusterReport } from '../../../src/reports/cluster-report.js';
 import type { ProcessCluster } from '../../support/process-cluster.js';
 
 /** One node is asked for the map, which costs it a millisecond. */
-const LOOK_MS = 250;
+const CHECK_INTERVAL_MS = 250;
 const ASK_TIMEOUT_MS = 5_000;
 /** So long nothing moves before places are taken to rest. */
 const REST_MS = 5_000;
@@ -41,7 +41,7 @@ async function untilAtRest(cluster: ProcessCluster, added: readonly string[], be
   return cluster.until(
     `${added.join(', ')} have their places`,
     async () => {
-      await sleep(LOOK_MS);
+      await sleep(CHECK_INTERVAL_MS);
       const map = await fetchMap(cluster.planOf('n1').client, ASK_TIMEOUT_MS);
       const nowMs = performance.now();
       const moved = movedBetween(last, map);

@@ -46,20 +46,20 @@ interface Limit {
   readonly keys: number;
 }
 
-export async function measureShape(plan: Plan, say: (line: string) => void, signal: AbortSignal): Promise<Row[]> {
+export async function measureShape(plan: Plan, print: (line: string) => void, signal: AbortSignal): Promise<Row[]> {
   const { size, valkey } = plan;
   const mostKeys = Math.ceil((RS_3_2.k * plan.maxMemoryBytes) / (size.keyBytes + size.valueBytes));
   const trace = new Trace(Math.ceil(mostKeys * plan.keySpace), plan.exponent);
-  say('dcache');
+  print('dcache');
   const dcache = await using(startDcache(size, plan.maxMemoryBytes, plan.program), async (cache) => {
     await prefill(cache, trace.recentKeys(mostKeys), signal);
-    say('dcache is full');
+    print('dcache is full');
     return replay(cache, trace, plan.reads, Infinity, signal);
   });
   const rows: Row[] = [{ system: 'dcache lru', ...dcache }];
   if (valkey === undefined) return rows;
 
-  say('Valkey');
+  print('Valkey');
   const limits = await using(startValkey(size, valkey, [], signal), (cache) => findLimits(cache, dcache, signal));
   const runs = limits.flatMap(({ name, maxMemoryBytes, keys }) =>
     POLICIES.map(async (policy): Promise<Row> => {

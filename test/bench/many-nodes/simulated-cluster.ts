@@ -53,7 +53,7 @@ export class SimulatedCluster {
   private nowMs = 0;
   private proposed: readonly { readonly command: MapCommand; readonly dueMs: number }[] = [];
   private busyMs = 0;
-  private hasNews = false;
+  private hasUpdate = false;
   private heartbeats = 0;
   private commands = 0;
 
@@ -158,7 +158,7 @@ export class SimulatedCluster {
     if (due.length > 0 || turn === 0) this.plan();
     for (const node of senders) {
       this.heartbeat(node);
-      if (this.hasNews && this.observer.planPauseMs(this.nowMs) === 0) this.plan();
+      if (this.hasUpdate && this.observer.planPauseMs(this.nowMs) === 0) this.plan();
     }
   }
 
@@ -173,12 +173,12 @@ export class SimulatedCluster {
     this.heartbeats++;
     const inProgress = new Set(this.proposed.flatMap(({ command }) => ('group' in command ? command.group : [])));
     const context = { nowMs: this.nowMs, quorumContactMs: this.nowMs, lastLogIndex: this.index, inProgress };
-    let isNews = false;
+    let isSignificant = false;
     const reply = this.timed(() => {
-      isNews = this.observer.isNews(heartbeat, this.nowMs);
+      isSignificant = this.observer.isSignificant(heartbeat, this.nowMs);
       return this.observer.onHeartbeat(heartbeat, context);
     });
-    this.hasNews ||= isNews;
+    this.hasUpdate ||= isSignificant;
     const asked = [...(reply?.letGo ?? []), ...(reply?.handOver ?? [])];
     const isCurrent = ({ group, epoch }: GroupEpoch): boolean => this.map.groups[group]?.epoch === epoch;
     node.letGo = [...letGo, ...asked.filter(({ group }) => letGo.every((other) => other.group !== group))].filter(
@@ -187,7 +187,7 @@ export class SimulatedCluster {
   }
 
   private plan(): void {
-    this.hasNews = false;
+    this.hasUpdate = false;
     const inProgress = new Set(this.proposed.flatMap(({ command }) => ('group' in command ? command.group : [])));
     const planned = this.timed(() => this.observer.plan(this.nowMs, inProgress));
     const dueMs = this.nowMs + COMMIT_MS;

@@ -33,7 +33,7 @@ test('a local cluster is not begun where its nodes could not be asked whether th
     basePort: 7_100,
     dataDir: folder,
     logLevel: 'info',
-    say: () => undefined,
+    print: () => undefined,
   };
   await expect(runLocalCluster(options)).rejects.toMatchObject({ code: 'CONFIG_INVALID' });
 });

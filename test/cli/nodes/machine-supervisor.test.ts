@@ -38,7 +38,7 @@ function machine(hasStarted = true) {
     nodeIds: ['n1', 'n1-w2'],
     spawn: (nodeId, supervision) => Object.assign(nodeId === 'n1' ? first : second, { supervision }),
     scheduler,
-    say: () => undefined,
+    print: () => undefined,
     onStarted: () => undefined,
   });
   if (hasStarted) for (const worker of [first, second]) worker.report();

@@ -131,11 +131,11 @@ test('a node that is too late for one report does not end a rolling restart', as
   const restarted = report(undefined, { 2: { pid: 77, uptimeMs: 0, ecc: undefined, supervised: false } });
   const before = report(undefined, { 2: { ecc: undefined, supervised: false } });
   const reports = [report(undefined, { 3: { up: false } }), before, restarted];
-  const told: RestartEvent[] = [];
+  const lastMessage: RestartEvent[] = [];
   const fetchReport = (): Promise<ClusterReport> => Promise.resolve(reports.shift() ?? restarted);
-  await restartOne('n2', { fetchReport, tell: (event) => told.push(event), waitMs: 10_000 });
-  expect(told[0]).toEqual({ event: 'waiting', node: 'n2', reason: 'n3 is down' });
-  expect(told.map(({ event }) => event)).toEqual(['waiting', 'restart-it-now', 'left', 'returning', 'back']);
+  await restartOne('n2', { fetchReport, onEvent: (event) => lastMessage.push(event), waitMs: 10_000 });
+  expect(lastMessage[0]).toEqual({ event: 'waiting', node: 'n2', reason: 'n3 is down' });
+  expect(lastMessage.map(({ event }) => event)).toEqual(['waiting', 'restart-it-now', 'left', 'returning', 'back']);
 });
 
 test('the way back is the groups that the new process life is in sync in, or the log that it has applied', () => {

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { EccReport } from '../../../src/actors/data/data-plane.js';
 import type { NodeId } from '../../../src/base/ids.js';
-import { Narrator, sentence } from '../../../src/cli/nodes/run-node.js';
+import { StatusAnnouncer, sentence } from '../../../src/cli/nodes/run-node.js';
 import { EMPTY_MAP } from '../../../src/cluster/map/cluster-map.js';
 import type { ClusterView } from '../../../src/cluster/view.js';
 import { newMap } from '../../cluster/some-maps.js';
@@ -61,7 +61,7 @@ test.each<[string, ClusterView, EccReport | undefined]>([
 
 test('a node that the others do not let take part says why, and does not ask for more of them', () => {
   const said: string[] = [];
-  const narrator = new Narrator((line) => said.push(line));
+  const narrator = new StatusAnnouncer((line) => said.push(line));
   const alone = view({ role: 'follower', up: 1, leader: 0, missing: ['n2', 'n3', 'n4', 'n5'] });
   narrator.begin(undefined);
   narrator.obstacle('n1 was removed from the cluster');

@@ -25,7 +25,7 @@ export async function read(
     format: format ?? formatByName(name),
     encoding,
     stream: Readable.from(pieces),
-    tell: (note: string) => notes.push(note),
+    onNote: (note: string) => notes.push(note),
   };
   for await (const record of readRecords(source)) records.push(record);
   return { records, notes };

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { describeLoss, whatElse, whoIsNeeded } from '../../../src/cli/recover/accept-loss.js';
+import { describeLoss, whatElse, describeNeededNodes } from '../../../src/cli/recover/accept-loss.js';
 import { reportMap } from '../../../src/cluster/map/map-report.js';
 import { newMap } from '../../cluster/some-maps.js';
 import { clusterOf, DOWN } from '../some-reports.js';
@@ -32,14 +32,14 @@ test('says nothing of who is silent when nobody is', () => {
 
 test('says of each node that has to be there first how it gets there: started, replaced, or let in again', () => {
   const report = clusterOf(newMap(2, 1), { 3: { ...DOWN, startCommand: 'dcache node start --id n3 --data-dir /d' } });
-  expect(whoIsNeeded(['n3'], report).split('\n')).toEqual([
+  expect(describeNeededNodes(['n3'], report).split('\n')).toEqual([
     'partitions restart empty on n3, so a node with that id must be up first:',
     '  - start n3: dcache node start --id n3 --data-dir /d',
     '  - or replace it with another machine: the same command with --replace and the new addresses',
     'Then run this command again.',
   ]);
   const removed = { ...report, nodes: report.nodes.slice(0, 2) };
-  expect(whoIsNeeded(['n3'], removed)).toContain('readmit a node named n3 (dcache cluster add n3)');
+  expect(describeNeededNodes(['n3'], removed)).toContain('readmit a node named n3 (dcache cluster add n3)');
 });
 
 test('while nothing is lost for good, says what brings back those who are away', () => {

@@ -24,10 +24,10 @@ import { Child } from '../../support/child.js';
 import { DCACHE, ProcessCluster } from '../../support/process-cluster.js';
 import { request } from '../../support/redis-socket.js';
 import { encodeLibraries } from '../../../src/redis/dump/dump-functions.js';
-import { PATIENCE_MS } from '../../support/until.js';
+import { MAX_WAIT_MS } from '../../support/until.js';
 
 const LATER_MS = Date.now() + 3_600_000;
-const POLL_OFTEN = { timeout: PATIENCE_MS, interval: 10 };
+const POLL_OFTEN = { timeout: MAX_WAIT_MS, interval: 10 };
 
 let cluster: ProcessCluster;
 let target: Redis;

@@ -5,8 +5,8 @@ const HEAD = ['node', 'address', 'role', 'keys'];
 const ROWS = [['n1', '127.0.0.1:7101', 'leader', 5]];
 
 test('a table leaves out the columns that matter least until it fits', () => {
-  const shown = (room: number): string[] =>
-    (fittingTable(HEAD, ROWS, ['node', 'keys'], room).split('\n')[0] ?? '').trim().split(/\s+/);
+  const shown = (maxColumns: number): string[] =>
+    (fittingTable(HEAD, ROWS, ['node', 'keys'], maxColumns).split('\n')[0] ?? '').trim().split(/\s+/);
   expect(shown(Infinity)).toEqual(HEAD);
   expect(fittingTable(HEAD, ROWS, [], 80)).toBe(plainTable(HEAD, ROWS));
   expect(shown(40)).toEqual(['node', 'address', 'keys']);

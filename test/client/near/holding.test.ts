@@ -12,7 +12,7 @@ import { Copies } from '../../../src/client/near/copies.js';
 import { Holding } from '../../../src/client/near/holding.js';
 import type { ToHolder, ToNode } from '../../../src/service/near/messages.js';
 import { NearSession } from '../../../src/service/near/near-session.js';
-import { areOver } from '../../../src/store/watch/invalidations.js';
+import { areComplete } from '../../../src/store/watch/invalidations.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 const TWO_COPIES_BYTES = 500;
@@ -72,7 +72,7 @@ const ask = (name: string): void => holding.read(name, Buffer.from(name), () => 
 const isNear = (name: string): boolean => copies.find(name, scheduler.nowMs()) !== undefined;
 const change = (name: string): void => holds.onChanged(Buffer.from(name));
 const mayAnswer = (...names: string[]): boolean =>
-  areOver(holds.recallsOf(names.map((name) => ({ key: Buffer.from(name) }))));
+  areComplete(holds.recallsOf(names.map((name) => ({ key: Buffer.from(name) }))));
 
 function talk(): void {
   nodeHears();

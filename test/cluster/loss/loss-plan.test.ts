@@ -7,22 +7,25 @@ import { NOW, observe, TIMINGS, planMapChange } from '../some-observations.js';
 /** Group 0: data on n1, n2, n3, parity on n4, n5. */
 const MAP = { ...newMap(3, 2), groups: newMap(3, 2).groups.slice(0, 1) };
 const SILENT = { heardMsAgo: TIMINGS.heartbeatTimeoutMs, leased: false };
-const ANEW = { incarnation: 2, leased: false };
+const RECREATE_ADVICE = { incarnation: 2, leased: false };
 const accepted = { acceptedLosses: [{ group: 0, epoch: 1 }] };
 
 describe('a group', () => {
   test('is in no trouble while k of its members are up', () => {
-    expect(unavailableGroupsOf(MAP, observe(MAP, 5, { 1: SILENT, 2: ANEW }))).toEqual([]);
+    expect(unavailableGroupsOf(MAP, observe(MAP, 5, { 1: SILENT, 2: RECREATE_ADVICE }))).toEqual([]);
   });
 
   test('is in trouble, and not lost, while enough of those who do not answer may return', () => {
-    expect(unavailableGroupsOf(MAP, observe(MAP, 5, { 1: SILENT, 2: SILENT, 4: ANEW }))).toEqual([
+    expect(unavailableGroupsOf(MAP, observe(MAP, 5, { 1: SILENT, 2: SILENT, 4: RECREATE_ADVICE }))).toEqual([
       { group: 0, epoch: 1, over: [node(4)], silent: [node(1), node(2)], isLost: false },
     ]);
   });
 
   test('is lost once too few are up or may return', () => {
-    const [trouble] = unavailableGroupsOf(MAP, observe(MAP, 5, { 1: ANEW, 2: ANEW, 4: ANEW }));
+    const [trouble] = unavailableGroupsOf(
+      MAP,
+      observe(MAP, 5, { 1: RECREATE_ADVICE, 2: RECREATE_ADVICE, 4: RECREATE_ADVICE }),
+    );
     expect(trouble).toEqual({ group: 0, epoch: 1, over: [node(1), node(2), node(4)], silent: [], isLost: true });
   });
 
@@ -36,13 +39,15 @@ describe('a group', () => {
   test('needs no more members than a declared loss has left', () => {
     const survivors = [life(3), life(5)];
     const after = applyMapCommand(MAP, { type: 'accept-loss', group: 0, epoch: 1, survivors, beginners: [] }, 9);
-    expect(unavailableGroupsOf(after, observe(after, 5, { 1: ANEW, 2: ANEW, 4: ANEW }))).toEqual([]);
-    expect(unavailableGroupsOf(after, observe(after, 5, { 3: ANEW }))[0]?.isLost).toBe(true);
+    expect(
+      unavailableGroupsOf(after, observe(after, 5, { 1: RECREATE_ADVICE, 2: RECREATE_ADVICE, 4: RECREATE_ADVICE })),
+    ).toEqual([]);
+    expect(unavailableGroupsOf(after, observe(after, 5, { 3: RECREATE_ADVICE }))[0]?.isLost).toBe(true);
   });
 });
 
 describe('a loss', () => {
-  const three = { 1: ANEW, 2: ANEW, 4: ANEW };
+  const three = { 1: RECREATE_ADVICE, 2: RECREATE_ADVICE, 4: RECREATE_ADVICE };
 
   test('is not declared before somebody has said so', () => {
     expect(planMapChange(MAP, observe(MAP, 5, three))?.type).not.toBe('accept-loss');
@@ -78,11 +83,11 @@ describe('a loss', () => {
   });
 
   test('lets a position that nobody knows begin empty, once its holder is up', () => {
-    const changes = { 1: ANEW, 2: SILENT, 4: ANEW, 5: ANEW };
+    const changes = { 1: RECREATE_ADVICE, 2: SILENT, 4: RECREATE_ADVICE, 5: RECREATE_ADVICE };
     const waiting = observe(MAP, 5, changes, accepted);
     expect(previewLosses(MAP, waiting)).toMatchObject([{ fates: ['emptied', 'emptied', 'kept'], missing: [node(2)] }]);
     expect(planMapChange(MAP, waiting)?.type).not.toBe('accept-loss');
-    expect(planMapChange(MAP, observe(MAP, 5, { ...changes, 2: ANEW }, accepted))).toEqual({
+    expect(planMapChange(MAP, observe(MAP, 5, { ...changes, 2: RECREATE_ADVICE }, accepted))).toEqual({
       type: 'accept-loss',
       group: 0,
       epoch: 1,
@@ -105,13 +110,13 @@ describe('a loss', () => {
   });
 
   test('of everything is a cold start, not a declared loss', () => {
-    const all = { 1: ANEW, 2: ANEW, 3: ANEW, 4: ANEW, 5: ANEW };
+    const all = { 1: RECREATE_ADVICE, 2: RECREATE_ADVICE, 3: RECREATE_ADVICE, 4: RECREATE_ADVICE, 5: RECREATE_ADVICE };
     expect(planMapChange(MAP, observe(MAP, 5, all, { lossPolicy: 'reset' }))?.type).toBe('cold-start');
   });
 
   test('is acknowledged when somebody has taken note of it', () => {
     const lost = applyMapCommand(MAP, { type: 'cold-start', epochs: [1], members: lives(5, 2) }, 9);
-    const all = { 1: ANEW, 2: ANEW, 3: ANEW, 4: ANEW, 5: ANEW };
+    const all = { 1: RECREATE_ADVICE, 2: RECREATE_ADVICE, 3: RECREATE_ADVICE, 4: RECREATE_ADVICE, 5: RECREATE_ADVICE };
     const noted = { acknowledgedLosses: [{ group: 0, lossGeneration: 1 }] };
     expect(planMapChange(lost, observe(lost, 5, all))).toBeUndefined();
     const command = planMapChange(lost, observe(lost, 5, all, noted));
@@ -121,10 +126,10 @@ describe('a loss', () => {
 });
 
 describe('a group that is damaged', () => {
-  const told = (epoch = 1): object => ({ report: { damaged: [{ group: 0, epoch }] } });
+  const reported = (epoch = 1): object => ({ report: { damaged: [{ group: 0, epoch }] } });
 
   test('counts as lost while all its members are up, though it is in no trouble; nobody would leave', () => {
-    const observed = observe(MAP, 5, { 4: told() });
+    const observed = observe(MAP, 5, { 4: reported() });
     expect(unavailableGroupsOf(MAP, observed)).toEqual([]);
     expect(previewLosses(MAP, observed)).toEqual([
       {
@@ -143,8 +148,8 @@ describe('a group that is damaged', () => {
   });
 
   test('has its loss declared when somebody has accepted it, with all members as survivors', () => {
-    expect(planMapChange(MAP, observe(MAP, 5, { 4: told() }))).toBeUndefined();
-    const command = planMapChange(MAP, observe(MAP, 5, { 4: told() }, accepted));
+    expect(planMapChange(MAP, observe(MAP, 5, { 4: reported() }))).toBeUndefined();
+    const command = planMapChange(MAP, observe(MAP, 5, { 4: reported() }, accepted));
     expect(command).toMatchObject({ type: 'accept-loss', group: 0, epoch: 1, beginners: [] });
     if (command === undefined) throw new Error('something is planned');
     const after = applyMapCommand(MAP, command, 9);
@@ -155,16 +160,16 @@ describe('a group that is damaged', () => {
       inSync: groupOf(MAP).inSync,
     });
     // What was told is of an epoch that is over.
-    expect(previewLosses(after, observe(after, 5, { 4: told() }))).toEqual([]);
+    expect(previewLosses(after, observe(after, 5, { 4: reported() }))).toEqual([]);
   });
 
   test('is left alone while a member is down: that is to be settled first', () => {
-    const observed = observe(MAP, 5, { 1: SILENT, 4: told() }, accepted);
+    const observed = observe(MAP, 5, { 1: SILENT, 4: reported() }, accepted);
     expect(previewLosses(MAP, observed)).toEqual([]);
     expect(planMapChange(MAP, observed)?.type).toBe('remove');
   });
 
   test('is not when a node tells of another epoch', () => {
-    expect(previewLosses(MAP, observe(MAP, 5, { 4: told(2) }))).toEqual([]);
+    expect(previewLosses(MAP, observe(MAP, 5, { 4: reported(2) }))).toEqual([]);
   });
 });

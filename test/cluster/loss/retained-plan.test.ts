@@ -6,7 +6,7 @@ import { decodeMap, encodeMap } from '../../../src/cluster/map/map-codec.js';
 import { applyAll, life, newMap } from '../some-maps.js';
 import { observe, planMapChange } from '../some-observations.js';
 
-const ANEW = { incarnation: 2, leased: false };
+const RECREATE_ADVICE = { incarnation: 2, leased: false };
 
 /** Returns one group, with position i on node i + 1, from which these nodes were removed. */
 function without(k: number, m: number, ...numbers: number[]): ClusterMap {
@@ -29,18 +29,18 @@ const SALVAGE = { type: 'salvage', group: 0, epoch: 2, survivors: [life(3)] } as
 test('a salvage needs a parity holder, enough copies, an expired lease and cluster version 10', () => {
   const plan = (changes: Parameters<typeof observe>[2], clusterVersion = 10) =>
     planMapChange(OUT, observe(OUT, 3, changes, { clusterVersion }));
-  expect(plan({ 1: retaining(5), 2: ANEW })).toEqual(SALVAGE);
-  expect(plan({ 1: retaining(5), 2: ANEW }, 9)?.type).toBe('join');
+  expect(plan({ 1: retaining(5), 2: RECREATE_ADVICE })).toEqual(SALVAGE);
+  expect(plan({ 1: retaining(5), 2: RECREATE_ADVICE }, 9)?.type).toBe('join');
   expect(plan({ 1: retaining(5), 2: { incarnation: 2 } })?.type).toBe('join');
-  expect(plan({ 2: ANEW })?.type).toBe('join');
-  expect(plan({ 1: retaining(5), 3: ANEW })).toMatchObject({ type: 'join', orphans: [0] });
-  expect(plan({ 1: retaining(5), 3: ANEW }, 9)).not.toHaveProperty('orphans');
+  expect(plan({ 2: RECREATE_ADVICE })?.type).toBe('join');
+  expect(plan({ 1: retaining(5), 3: RECREATE_ADVICE })).toMatchObject({ type: 'join', orphans: [0] });
+  expect(plan({ 1: retaining(5), 3: RECREATE_ADVICE }, 9)).not.toHaveProperty('orphans');
   expect(applyMapCommand(OUT, { ...SALVAGE, survivors: [life(2)] }, 20)).toBe(OUT);
 });
 
 test('only a request that names a ready copy rolls back', () => {
   const plan = (readyJoinIndex: number, changed: Parameters<typeof observe>[3]) =>
-    planMapChange(PREPARED, observe(PREPARED, 3, { 1: retaining(5, readyJoinIndex), 3: ANEW }, changed));
+    planMapChange(PREPARED, observe(PREPARED, 3, { 1: retaining(5, readyJoinIndex), 3: RECREATE_ADVICE }, changed));
   const naming = (joinIndex: number) => ({ acceptedLosses: [{ group: 0, epoch: 2, rollBackTo: [joinIndex] }] });
   expect(plan(10, naming(10))).toMatchObject({ beginners: [], rollBack: { joinIndexes: [10] } });
   expect([plan(10, {}), plan(0, naming(10)), plan(10, naming(9))]).toEqual([undefined, undefined, undefined]);
@@ -72,14 +72,20 @@ test.each([
   const declaring = (position: number) => ({
     report: { declarations: [{ group: 0, position, epoch: 3, learner: life(4), joinIndex: 10 }] },
   });
-  const changes = { 1: retaining(5), 2: declaring(1), 3: declaring(2), 4: retaining(lastIndex, 10), 5: ANEW };
+  const changes = {
+    1: retaining(5),
+    2: declaring(1),
+    3: declaring(2),
+    4: retaining(lastIndex, 10),
+    5: RECREATE_ADVICE,
+  };
   const [loss] = previewLosses(joined, observe(joined, 5, changes));
   expect(loss?.sources.map(({ member }) => member)).toEqual([life(chosen)]);
 });
 
 test('a newer parity holder that a crashed one may block gives way to the data holder', () => {
   const map = without(3, 2, 1, 4);
-  const [loss] = previewLosses(map, observe(map, 5, { 1: retaining(5), 4: retaining(6), 5: ANEW }));
+  const [loss] = previewLosses(map, observe(map, 5, { 1: retaining(5), 4: retaining(6), 5: RECREATE_ADVICE }));
   expect(loss?.sources.map(({ member }) => member)).toEqual([life(1)]);
 });
 

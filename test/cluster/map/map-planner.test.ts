@@ -77,12 +77,12 @@ describe('creation of the groups', () => {
   });
 
   test('waits for founders that have not come, as long as others do, and then a little', () => {
-    const patienceMs = 10 * TIMINGS.heartbeatTimeoutMs;
+    const maxWaitMs = 10 * TIMINGS.heartbeatTimeoutMs;
     const planned = (cameMsAgo: number, changed: Partial<Observations> = {}) =>
       planMapChange(EMPTY_MAP, observe(EMPTY_MAP, 6, { 6: { cameMsAgo } }, { members: nodes(7), ...changed }));
-    expect(planned(patienceMs - 1)).toBeUndefined();
-    expect(planned(patienceMs)).toMatchObject({ members: lives(6) });
-    expect(planned(patienceMs, { leadsSinceMs: NOW - patienceMs + 1 })).toBeUndefined();
+    expect(planned(maxWaitMs - 1)).toBeUndefined();
+    expect(planned(maxWaitMs)).toMatchObject({ members: lives(6) });
+    expect(planned(maxWaitMs, { leadsSinceMs: NOW - maxWaitMs + 1 })).toBeUndefined();
     expect(planned(0, { members: nodes(6) })).toMatchObject({ members: lives(6) });
   });
 

@@ -5,7 +5,7 @@ import type { DataReport } from '../../../src/cluster/leases/heartbeat.js';
 import { unavailableGroupsOf } from '../../../src/cluster/loss/loss-plan.js';
 import { planLetGo } from '../../../src/cluster/map/map-planner.js';
 import { NodeObserver } from '../../../src/cluster/map/node-observer.js';
-import { CALM_MS, planHandOver } from '../../../src/cluster/placement/planned-hand-over.js';
+import { STABLE_MS, planHandOver } from '../../../src/cluster/placement/planned-hand-over.js';
 import { applyAll, firstNodeIsComplete, life, lives, newMap, withFirstNodeBack } from '../some-maps.js';
 import { heartbeatOf, NOW, TIMINGS, waitingFor } from '../some-observations.js';
 
@@ -119,10 +119,10 @@ test('an answer to news says what the planner would say at that moment', () => {
       for (const { number, afterMs, report } of beats) {
         nowMs += afterMs;
         const member = number === 1 ? life(1, 2) : life(number);
-        const isNews = listening.isNews(heartbeatOf(member, report, nowMs), nowMs);
+        const isSignificant = listening.isSignificant(heartbeatOf(member, report, nowMs), nowMs);
         const { asked } = listening.observations(nowMs);
         const reply = hear(listening, member, nowMs, nowMs, report);
-        if (!isNews) continue;
+        if (!isSignificant) continue;
         const observed = { ...listening.observations(nowMs), asked };
         expect(reply?.troubles).toEqual(unavailableGroupsOf(map, observed));
         expect(reply?.handOver).toEqual(planHandOver(map, observed, member));
@@ -240,5 +240,5 @@ test('a primary that never lets go, asked with every heartbeat, does not keep le
   }
   expect(askedAtMs.length).toBeGreaterThan(20);
   expect(promotedAfterMs).not.toEqual([]);
-  expect(promotedAfterMs[0]).toBeLessThan((askedAtMs[0] ?? 0) + 3 * CALM_MS);
+  expect(promotedAfterMs[0]).toBeLessThan((askedAtMs[0] ?? 0) + 3 * STABLE_MS);
 });

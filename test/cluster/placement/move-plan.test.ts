@@ -178,8 +178,8 @@ describe('the holders of a group', () => {
         // One holder after the other goes to a zone that has fewest, and a node more.
         const even = sizes.map(() => 0);
         for (let i = 0; i < k + m; i++) {
-          const room = even.map((count, zone) => (count < (sizes[zone] ?? 0) ? count : Infinity));
-          even[room.indexOf(Math.min(...room))]!++;
+          const capacity = even.map((count, zone) => (count < (sizes[zone] ?? 0) ? count : Infinity));
+          even[capacity.indexOf(Math.min(...capacity))]!++;
         }
         for (const counts of holdersByZone(map, zones)) expect(counts).toEqual(even.toSorted((a, b) => b - a));
       }),
@@ -233,6 +233,6 @@ test('a node can be emptied while the only one outside a group takes another pla
   const moving = applyAll(map, [{ type: 'begin-move', group: 0, epoch: 1, position: 0, member: life(6) }]);
   for (const now of [map, moving]) {
     const observed = observe(now, 6, {}, { members: nodes(6), clusterVersion: 2 });
-    expect(planEmptying(now, observed, node(2))).toEqual({ places: 5, room: 30 });
+    expect(planEmptying(now, observed, node(2))).toEqual({ positions: 5, capacity: 30 });
   }
 });

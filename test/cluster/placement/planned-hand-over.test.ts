@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { ClusterMap } from '../../../src/cluster/map/cluster-map.js';
 import {
-  CALM_MS,
+  STABLE_MS,
   isLeaveRefused,
   isStoppedWithOthers,
   planHandOver,
@@ -131,19 +131,19 @@ describe('a holder that is back', () => {
     expect(planMapChange(map, observed, new Set([4]))).toBeUndefined();
     // Another group has just changed.
     const changed = (msAgo: number) => ({ ...observed, epochsSinceMs: observed.epochsSinceMs.with(2, NOW - msAgo) });
-    expect(planHandOver(map, changed(CALM_MS - 1), life(4))).toEqual([]);
-    expect(planMapChange(map, changed(CALM_MS - 1))).toBeUndefined();
-    expect(planHandOver(map, changed(CALM_MS), life(4))).toEqual([{ group: 0, epoch: 2 }]);
+    expect(planHandOver(map, changed(STABLE_MS - 1), life(4))).toEqual([]);
+    expect(planMapChange(map, changed(STABLE_MS - 1))).toBeUndefined();
+    expect(planHandOver(map, changed(STABLE_MS), life(4))).toEqual([{ group: 0, epoch: 2 }]);
     // Somebody has just been asked, for a group that is not the first.
     const asked = (msAgo: number, epoch = 2) => ({
       ...observed,
       asked: { groups: [{ group: 3, epoch }], sinceMs: NOW - msAgo },
     });
-    expect(planHandOver(map, asked(CALM_MS - 1), life(4))).toEqual([]);
-    expect(planHandOver(map, asked(CALM_MS - 1), life(2))).toEqual([{ group: 3, epoch: 2 }]);
-    expect(planMapChange(map, asked(CALM_MS - 1))).toBeUndefined();
+    expect(planHandOver(map, asked(STABLE_MS - 1), life(4))).toEqual([]);
+    expect(planHandOver(map, asked(STABLE_MS - 1), life(2))).toEqual([{ group: 3, epoch: 2 }]);
+    expect(planMapChange(map, asked(STABLE_MS - 1))).toBeUndefined();
     // It has not obeyed, or the group has changed since.
-    for (const past of [asked(CALM_MS), asked(0, 1)]) {
+    for (const past of [asked(STABLE_MS), asked(0, 1)]) {
       expect(planHandOver(map, past, life(4))).toEqual([{ group: 0, epoch: 2 }]);
       expect(planMapChange(map, past)).toMatchObject({ type: 'promote', group: 1 });
     }

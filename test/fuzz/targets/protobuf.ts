@@ -13,7 +13,7 @@ import { readJoinAnswer, readNodeIdentity, senderOf } from '../../../src/grpc/pe
 import { decodeRequest } from '../../../src/grpc/service-definition.js';
 import { ByteWriter } from '../../../src/base/byte-writer.js';
 import { DcacheError } from '../../../src/base/errors.js';
-import { speaker } from '../../cluster/some-members.js';
+import { nodeIdentity } from '../../cluster/some-members.js';
 import { someReply, someRequest } from '../../support/request-arbitraries.js';
 import type { Target } from '../target.js';
 
@@ -123,7 +123,7 @@ const SESSIONS: readonly Target[] = [
   messageTarget(
     'speaker',
     Speaker,
-    fc.constantFrom('n1', 'n2').map((nodeId) => Speaker.encode(speaker(nodeId, { incarnation: 7 })).finish()),
+    fc.constantFrom('n1', 'n2').map((nodeId) => Speaker.encode(nodeIdentity(nodeId, { incarnation: 7 })).finish()),
     (message) => void senderOf(readNodeIdentity(message)),
   ),
   messageTarget(

@@ -2,10 +2,10 @@ import { expect, test } from 'vitest';
 import { readJoinAnswer, readNodeIdentity, writeJoinAnswer } from '../../../src/grpc/peer/peer-messages.js';
 import type { JoinAnswer } from '../../../src/actors/control/ports.js';
 import type { RaftId } from '../../../src/base/ids.js';
-import { CLUSTER, speaker } from '../../cluster/some-members.js';
+import { CLUSTER, nodeIdentity } from '../../cluster/some-members.js';
 
 test('a speaker is taken as it is', () => {
-  const other = speaker('n1', { raftId: 4, clusterId: CLUSTER });
+  const other = nodeIdentity('n1', { raftId: 4, clusterId: CLUSTER });
   expect(readNodeIdentity({ ...other })).toEqual(other);
 });
 
@@ -16,7 +16,7 @@ test.each([
   ['half a raft id', { raftId: 0.5 }, 'malformed raft id'],
   ['an address without end', { clientAddress: 'x'.repeat(10_000) }, 'an address or id is too long'],
 ])('%s is refused', (_, changed, message) => {
-  const wire = changed === undefined ? undefined : { ...speaker('n1'), ...changed };
+  const wire = changed === undefined ? undefined : { ...nodeIdentity('n1'), ...changed };
   expect(() => readNodeIdentity(wire)).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT', message }));
 });
 

@@ -15,7 +15,7 @@ import type { Heartbeat, HeartbeatReply } from '../../../src/cluster/leases/hear
 import type { NodeIdentity } from '../../../src/cluster/membership/node-identity.js';
 import type { PeerMessage } from '../../../src/raft/messages.js';
 import { life } from '../../cluster/some-maps.js';
-import { speaker } from '../../cluster/some-members.js';
+import { nodeIdentity } from '../../cluster/some-members.js';
 import { directoryOf, reportOf } from '../../support/directories.js';
 import { waitFor } from '../../support/wait-for.js';
 
@@ -66,9 +66,9 @@ class Peer implements PeerHandler {
     await this.server.close();
   }
 
-  speaker(): NodeIdentity {
+  nodeIdentity(): NodeIdentity {
     const { raftId, clusterVersion } = this;
-    return speaker(`n${raftId}`, { raftId, clusterVersion, newestVersion, incarnation: raftId });
+    return nodeIdentity(`n${raftId}`, { raftId, clusterVersion, newestVersion, incarnation: raftId });
   }
 
   admitPeer(): void {

@@ -73,10 +73,10 @@ describe('wrong bytes', () => {
 
   test('every flipped bit of a frame is noticed, and nothing of the frame is handed on', async () => {
     const a = await LinkPeer.open(linkSelf('n1'), { ...FAST, longestPauseMs: FAST.firstPauseMs });
-    const speaker = await HandSpeaker.open(a);
+    const nodeIdentity = await HandSpeaker.open(a);
     const bits = frameOf(append(1)).length * 8;
     for (let bit = 0; bit < bits; bit += 13) {
-      const end = await speaker.next();
+      const end = await nodeIdentity.next();
       end.socket.write(withFlippedBit(frameOf(append(1)), bit));
       await waitFor(`the connection ends for bit ${bit}`, () => end.closed);
     }
@@ -85,13 +85,13 @@ describe('wrong bytes', () => {
 
   test('frames before the wrong one count, and the peer is heard again', async () => {
     const a = await LinkPeer.open(linkSelf('n1'));
-    const speaker = await HandSpeaker.open(a);
-    const end = await speaker.next();
+    const nodeIdentity = await HandSpeaker.open(a);
+    const end = await nodeIdentity.next();
     end.socket.write(frameOf(append(1)));
     await waitFor('it has arrived', () => a.received.length === 1);
     end.socket.write(withFlippedBit(frameOf(append(2)), 200));
     await waitFor('the connection ends', () => end.closed);
-    const again = await speaker.next();
+    const again = await nodeIdentity.next();
     again.socket.write(frameOf(append(3)));
     await waitFor('it has arrived', () => a.received.length === 2);
     expect(a.indexes).toEqual([1, 3]);
@@ -106,9 +106,9 @@ describe('wrong bytes', () => {
 
   test('a second greeting, and a frame whose messages cannot be read, are faults', async () => {
     const a = await LinkPeer.open(linkSelf('n1'));
-    const speaker = await HandSpeaker.open(a);
+    const nodeIdentity = await HandSpeaker.open(a);
     for (const frame of [handshakeFrame(linkSelf('n2', 22), N1), emptyFrame('messages')]) {
-      const end = await speaker.next();
+      const end = await nodeIdentity.next();
       end.socket.write(frame);
       await waitFor('the connection ends', () => end.closed);
     }
@@ -166,8 +166,8 @@ describe('silence', () => {
 
   test('a peer that answers no pings is unresponsive before its link is closed', async () => {
     const a = await LinkPeer.open(linkSelf('n1'), FAST);
-    const speaker = await HandSpeaker.open(a);
-    await speaker.next();
+    const nodeIdentity = await HandSpeaker.open(a);
+    await nodeIdentity.next();
     await greeted(a);
     await waitFor('both directions are connected', () => a.events.length >= 2);
     await waitFor('a keepalive is overdue', () => !a.links.isResponsive(N2));

@@ -142,16 +142,16 @@ describe('a request whose time runs out', () => {
 describe('when the link breaks', () => {
   test('a write that was written is unknown, a read and what has not been written are not done', async () => {
     const { node, ask } = await linked();
-    const replies = Array.from({ length: LIMITS.maxForwardsUnderWay + 5 }, (_, place) =>
+    const replies = Array.from({ length: LIMITS.maxForwardsInFlight + 5 }, (_, place) =>
       failureOf(ask(place === 0 ? GET : SET)),
     );
-    await arrive(node, LIMITS.maxForwardsUnderWay);
+    await arrive(node, LIMITS.maxForwardsInFlight);
     await node.close();
     const codes = (await Promise.all(replies)).map((error) => error instanceof DcacheError && error.code);
     expect(codes[0]).toBe('UNREACHABLE');
     expect(new Set(codes.slice(1, -5))).toEqual(new Set(['OUTCOME_UNKNOWN']));
     expect(codes.slice(-5)).toEqual(Array(5).fill('UNREACHABLE'));
-    expect(node.asked).toHaveLength(LIMITS.maxForwardsUnderWay);
+    expect(node.asked).toHaveLength(LIMITS.maxForwardsInFlight);
   });
 
   test('requests go over the session, and after a while over a link again', async () => {

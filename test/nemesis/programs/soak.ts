@@ -37,8 +37,8 @@ const KILL_OF_ALL = 3;
 /** This part of the jobs comes after the last kill, to show who still works. */
 const LAST_JOBS = 0.12;
 /** Without a job being added or worked. RQ leaves one for a minute that a worker may have taken. */
-const PATIENCE_MS = { bullmq: 40_000, celery: 40_000, rq: 100_000 } as const;
-const LOOK_MS = 1_000;
+const MAX_WAIT_MS = { bullmq: 40_000, celery: 40_000, rq: 100_000 } as const;
+const CHECK_INTERVAL_MS = 1_000;
 
 /** Returns the exit code. */
 export async function soak(
@@ -61,7 +61,7 @@ export async function soak(
     const started = await (servers === 'dcache' ? startDcache(folder, FLAGS[program]) : startSentinel(folder));
     const run = new Soak({ command: COMMANDS[program], servers: started, port, jobs, folder });
     try {
-      const found = await run.play(PATIENCE_MS[program]);
+      const found = await run.play(MAX_WAIT_MS[program]);
       out(`${program} on ${servers}, ${run.kills} kills: ${describe(found)}; logs: ${folder}`);
       codes.push(EXIT_CODES[verdictOn(found)]);
     } catch (error) {
@@ -96,7 +96,7 @@ class Soak {
     this.deps = deps;
   }
 
-  async play(patienceMs: number): Promise<Tally> {
+  async play(maxWaitMs: number): Promise<Tally> {
     const { servers, port, jobs } = this.deps;
     const balancer = await balance(servers, port);
     try {
@@ -107,8 +107,8 @@ class Soak {
         const [acknowledged = [], ...worked] = [adder, ...workers].map((one) => this.notesOf(one));
         return tally({ acknowledged, worked, left, firstAfterKills });
       };
-      for (let [before, movedAtMs] = ['', performance.now()]; performance.now() - movedAtMs < patienceMs;) {
-        await pause(LOOK_MS);
+      for (let [before, movedAtMs] = ['', performance.now()]; performance.now() - movedAtMs < maxWaitMs;) {
+        await pause(CHECK_INTERVAL_MS);
         const { acknowledged, lost: notWorked } = look([]);
         if (!adder.running && notWorked === 0) break;
         if (before !== `${acknowledged} ${notWorked}`)

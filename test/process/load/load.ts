@@ -7,7 +7,7 @@ import { rest } from './pace.js';
 
 const WRITERS = 8;
 const READERS = 4;
-const KEYS_A_WRITER = 40;
+const KEYS_PER_WRITER = 40;
 /** A reader that was refused at once does not ask again in the same breath. */
 const PAUSE_MS = 5;
 
@@ -30,9 +30,9 @@ export class Load {
 
   /** Starts at once. The clients are used in turn. */
   constructor(first: LoadClient, ...others: readonly LoadClient[]) {
-    this.keys = Array.from({ length: WRITERS * KEYS_A_WRITER }, (_, place) => `key ${place}`);
+    this.keys = Array.from({ length: WRITERS * KEYS_PER_WRITER }, (_, place) => `key ${place}`);
     const clientOf = (i: number): LoadClient => others[i % (others.length + 1)] ?? first;
-    const writers = Array.from({ length: WRITERS }, (_, i) => this.write(i * KEYS_A_WRITER, clientOf(i)));
+    const writers = Array.from({ length: WRITERS }, (_, i) => this.write(i * KEYS_PER_WRITER, clientOf(i)));
     const readers = Array.from({ length: READERS }, (_, i) => this.read(i, clientOf(i)));
     this.lanes = [...writers, ...readers];
   }
@@ -69,7 +69,7 @@ export class Load {
 
   private async write(firstPlace: number, client: LoadClient): Promise<void> {
     for (let i = 0; !this.stopped; i++) {
-      const place = firstPlace + (i % KEYS_A_WRITER);
+      const place = firstPlace + (i % KEYS_PER_WRITER);
       const key = this.keyAt(place);
       const number = this.ledger.send(key);
       if (number === undefined) {

@@ -43,7 +43,7 @@ class Connection {
     if (work.state !== 'begun' && work.state !== 'placed') return;
     const wasPlaced = work.state === 'placed';
     work.state = 'over';
-    if (work.key === undefined) this.order.aloneOver();
+    if (work.key === undefined) this.order.endBarrier();
     else this.order.over(work.key, work.touch, wasPlaced);
   }
 

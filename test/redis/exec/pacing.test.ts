@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import { finished, ITEMS_A_PIECE, sortPaced } from '../../../src/base/paced.js';
+import { finished, ITEMS_PER_PIECE, sortPaced } from '../../../src/base/paced.js';
 
 const itemsOf = (length: number): { readonly key: number; readonly place: number }[] =>
   Array.from({ length }, (_, place) => ({ key: (place * 7_919) % 101, place }));
 
-test.each([0, 1, ITEMS_A_PIECE, ITEMS_A_PIECE + 1, 9_999])(
+test.each([0, 1, ITEMS_PER_PIECE, ITEMS_PER_PIECE + 1, 9_999])(
   '%i items are sorted, and equal ones keep their order',
   (n) => {
     const items = itemsOf(n);
@@ -19,5 +19,5 @@ test('between two pauses of a sort only so much is compared, however many there 
     return a.key - b.key;
   });
   while (pieces.next().done !== true) compared = 0;
-  expect(most).toBeLessThan(15 * ITEMS_A_PIECE);
+  expect(most).toBeLessThan(15 * ITEMS_PER_PIECE);
 });

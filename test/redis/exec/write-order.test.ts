@@ -22,9 +22,9 @@ import { eccTopology } from '../../support/topology.js';
 import { CommandsOnAStore } from '../collections/commands-on-a-store.js';
 
 const SEED = 40;
-const MOST_COMMANDS = 40;
+const MAX_COMMANDS = 40;
 /** A connection that has been silent for this many event-loop iterations is stuck. */
-const MOST_IDLE_ITERATIONS = 2_000;
+const MAX_IDLE_ITERATIONS = 2_000;
 /** With three partitions, at least two of these tags share one. */
 const TAGS = ['a', 'b', 'c', 'd'];
 
@@ -68,7 +68,7 @@ const somePipeline = fc
   .chain(([patterns, tags]) =>
     fc.array(fc.tuple(fc.constantFrom(...patterns), fc.constantFrom(...tags)), {
       minLength: 2,
-      maxLength: MOST_COMMANDS,
+      maxLength: MAX_COMMANDS,
       size: 'max',
     }),
   );
@@ -83,7 +83,7 @@ function commandsOf(pipeline: readonly (readonly [readonly [AccessKind, string],
 
 function newStore(): CommandsOnAStore {
   const store = new CommandsOnAStore();
-  for (const tag of TAGS) store.line(`rpush {${tag}}p${' x'.repeat(MOST_COMMANDS)}`);
+  for (const tag of TAGS) store.line(`rpush {${tag}}p${' x'.repeat(MAX_COMMANDS)}`);
   return store;
 }
 
@@ -199,7 +199,7 @@ async function runPipelined(
     // The replies of a stuck connection are missed below.
     reading.catch(() => undefined);
     const unsent = commands.map(({ words }) => request(...words));
-    for (let idle = 0; replies.length < commands.length && idle < MOST_IDLE_ITERATIONS; idle++) {
+    for (let idle = 0; replies.length < commands.length && idle < MAX_IDLE_ITERATIONS; idle++) {
       if (unsent.length > 0 && prng.below(3) === 0) client.send(Buffer.concat(unsent.splice(0, 1 + prng.below(16))));
       await nextIteration();
       if (prng.below(3) === 0 || !plane.step()) continue;

@@ -83,7 +83,7 @@ export class EmptyCache {
   isHere: (key: Uint8Array) => boolean = () => true;
 
   constructor(bounds?: Bounds, watch = new KeyWatch()) {
-    this.store = new SegmentKvStore({ news: new KeyEventBuffer(watch) });
+    this.store = new SegmentKvStore({ keyEvents: new KeyEventBuffer(watch) });
     this.store.setMemoryRules({
       ...NO_CAP,
       knowsCollections: true,

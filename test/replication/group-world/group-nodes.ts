@@ -66,9 +66,9 @@ export class GroupNodes {
     this.startAll();
   }
 
-  /** @param place from 0 */
-  at(place: number): GroupNode {
-    const node = this.all[place];
+  /** @param shardPosition from 0 */
+  at(shardPosition: number): GroupNode {
+    const node = this.all[shardPosition];
     assert(node !== undefined, 'a node has a place');
     return node;
   }

@@ -45,8 +45,8 @@ export class Mishaps {
   takeSomeOut(): void {
     const { prng, nodes, leader } = this.deps;
     const { nodeId } = prng.pick(leader.group.inSync);
-    const place = nodes.all.findIndex((other) => other.nodeId === nodeId);
-    this.takeOut(place);
+    const shardPosition = nodes.all.findIndex((other) => other.nodeId === nodeId);
+    this.takeOut(shardPosition);
   }
 
   /** As a scrub does that has found a shard wrong; or an acting primary, of which some owe nothing after that. */
@@ -62,10 +62,10 @@ export class Mishaps {
     node.replica.resetShard(prng.pick(numbers));
   }
 
-  /** Not if too much would be lost. @param place from 0 */
-  crash(place: number): void {
+  /** Not if too much would be lost. @param shardPosition from 0 */
+  crash(shardPosition: number): void {
     const { nodes, links } = this.deps;
-    const node = nodes.at(place);
+    const node = nodes.at(shardPosition);
     if (node.self === undefined || !this.mayLose(node)) return;
     this.counts.failovers++;
     links.resetAllOf(node);
@@ -73,17 +73,17 @@ export class Mishaps {
   }
 
   /** All connections of a node break, and can be made anew at once. */
-  resetLinksOf(place: number): void {
-    this.deps.links.resetAllOf(this.deps.nodes.at(place));
+  resetLinksOf(shardPosition: number): void {
+    this.deps.links.resetAllOf(this.deps.nodes.at(shardPosition));
   }
 
   /**
    * As a node that was paused, or cut off for a while, is taken out: it comes back with its memory. A primary lets go first. False if
    * that cannot be done now.
    */
-  takeOut(place: number): boolean {
+  takeOut(shardPosition: number): boolean {
     const { k, nodes, leader } = this.deps;
-    const node = nodes.at(place);
+    const node = nodes.at(shardPosition);
     const { group } = leader;
     const member = group.inSync.find((each) => nodes.living(each) === node);
     if (node.replica === undefined || member === undefined || !this.mayLose(node)) return false;
@@ -97,10 +97,10 @@ export class Mishaps {
     return true;
   }
 
-  /** A bit flips in each segment in this state that node `place` has raw of `position`. Returns them. */
-  flipBits(place: number, position: number, wanted: 'open' | 'sealed'): readonly Segment[] {
+  /** A bit flips in each segment in this state that node `shardPosition` has raw of `position`. Returns them. */
+  flipBits(shardPosition: number, position: number, wanted: 'open' | 'sealed'): readonly Segment[] {
     const { prng, nodes } = this.deps;
-    const segments = [...(nodes.at(place).replica?.state(position)?.store.table.all() ?? [])];
+    const segments = [...(nodes.at(shardPosition).replica?.state(position)?.store.table.all() ?? [])];
     const flipped = segments.filter(({ state, isRaw, length }) => state === wanted && isRaw && length > 0);
     for (const { bytes, length } of flipped) {
       const at = prng.below(length);

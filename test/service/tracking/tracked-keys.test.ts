@@ -5,7 +5,7 @@ import { TopologyUpdates } from '../../../src/service/topology.js';
 import { Interest } from '../../../src/service/tracking/interest.js';
 import { TrackedKeys, type Tracker } from '../../../src/service/tracking/tracked-keys.js';
 import { KeyWatch } from '../../../src/store/watch/key-watch.js';
-import { areOver } from '../../../src/store/watch/invalidations.js';
+import { areComplete } from '../../../src/store/watch/invalidations.js';
 import { eccTopology } from '../../support/topology.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
@@ -13,11 +13,11 @@ let scheduler: VirtualScheduler;
 let watch: KeyWatch;
 let tracked: TrackedKeys;
 let topology: TopologyUpdates;
-let told: string[];
+let announced: string[];
 let link: { delayMs: number; stands: boolean };
 
 beforeEach(() => {
-  [scheduler, watch, told, link] = [new VirtualScheduler(), new KeyWatch(), [], { delayMs: 10, stands: true }];
+  [scheduler, watch, announced, link] = [new VirtualScheduler(), new KeyWatch(), [], { delayMs: 10, stands: true }];
   topology = new TopologyUpdates(() => eccTopology(['here', 'there'], 1, ['there'], 1));
   const interest = new Interest(watch, scheduler, async (keys) => {
     await new Promise<void>((resolve) => scheduler.after(link.delayMs, resolve));
@@ -26,7 +26,7 @@ beforeEach(() => {
   tracked = new TrackedKeys({
     topology,
     scheduler,
-    tell: (_, change) => {
+    announce: (_, change) => {
       if (link.stands) interest.change(change);
       return Promise.resolve(link.stands);
     },
@@ -34,7 +34,7 @@ beforeEach(() => {
 });
 
 async function client(...prefixes: string[]): Promise<Tracker> {
-  const tracker: Tracker = { prefixes, onInvalid: (keys = ['all']) => told.push(...keys) };
+  const tracker: Tracker = { prefixes, onInvalid: (keys = ['all']) => announced.push(...keys) };
   await tracked.add(tracker);
   return tracker;
 }
@@ -43,9 +43,9 @@ test('a change waits until the clients are told', async () => {
   await tracked.track(await client(), 'a');
   const recalls = watch.onChanged(Buffer.from('a'));
   await scheduler.advance(9);
-  expect([areOver(recalls), told]).toEqual([false, []]);
+  expect([areComplete(recalls), announced]).toEqual([false, []]);
   await scheduler.advance(1);
-  expect([areOver(recalls), told, watch.isEmpty]).toEqual([true, ['a'], true]);
+  expect([areComplete(recalls), announced, watch.isEmpty]).toEqual([true, ['a'], true]);
 });
 
 test('a node that hangs is waited for once, and again when it has caught up', async () => {
@@ -53,9 +53,9 @@ test('a node that hangs is waited for once, and again when it has caught up', as
   link.delayMs = 1_000;
   const recalls = watch.onChanged(Buffer.from('a'));
   await scheduler.advance(330);
-  expect([areOver(recalls), watch.onChanged(Buffer.from('b'))]).toEqual([true, []]);
+  expect([areComplete(recalls), watch.onChanged(Buffer.from('b'))]).toEqual([true, []]);
   await scheduler.advance(1_000);
-  expect([told, watch.onChanged(Buffer.from('c')).length]).toEqual([['a', 'b'], 1]);
+  expect([announced, watch.onChanged(Buffer.from('c')).length]).toEqual([['a', 'b'], 1]);
 });
 
 test('what nobody may have watched is dropped', async () => {
@@ -65,7 +65,7 @@ test('what nobody may have watched is dropped', async () => {
   link.stands = false;
   tracked.onLinkLost('there');
   await tracked.track(tracker, 'a');
-  expect(told).toEqual(['all', 'all', 'a']);
+  expect(announced).toEqual(['all', 'all', 'a']);
 });
 
 test('prefixes are told until the primary knows them, and what was read until then is dropped', async () => {
@@ -73,11 +73,15 @@ test('prefixes are told until the primary knows them, and what was read until th
   await client('a');
   link.stands = true;
   await scheduler.advance(5_000);
-  expect([told, watch.isEmpty]).toEqual([['all'], false]);
+  expect([announced, watch.isEmpty]).toEqual([['all'], false]);
 });
 
 test('the oldest keys are dropped to make room', async () => {
   const tracker = await client();
   for (let i = 0; i <= LIMITS.maxTrackedKeys; i++) void tracked.track(tracker, `${i}`);
-  expect([told[0], told.length, watch.onChanged(Buffer.from('0'))]).toEqual(['0', LIMITS.maxTrackedKeys / 100, []]);
+  expect([announced[0], announced.length, watch.onChanged(Buffer.from('0'))]).toEqual([
+    '0',
+    LIMITS.maxTrackedKeys / 100,
+    [],
+  ]);
 });

@@ -8,7 +8,7 @@ import { A, B, C, type Director, type Hold, type Scenario, setOf } from './direc
 
 /** Within this time, a participant has asked home about an idle grant. */
 const QUERIED_MS = 3 * QUERY_AFTER_MS;
-const LEAST_MEMORY_BYTES = minMemoryLimitBytes({ ...ECC.code, layout: ECC.layout });
+const MIN_MEMORY_BYTES = minMemoryLimitBytes({ ...ECC.code, layout: ECC.layout });
 
 const holdOutcome = (sim: Director): Hold => sim.hold(['commit', 'query']);
 
@@ -153,7 +153,7 @@ export const COMMIT_SCENARIOS: Record<string, Scenario> = {
   },
 
   'memory fills up and the epoch changes before the apply': [
-    { ...calmEcc(), memoryRules: [{ maxBytes: LEAST_MEMORY_BYTES, policy: 'noeviction' }] },
+    { ...calmEcc(), memoryRules: [{ maxBytes: MIN_MEMORY_BYTES, policy: 'noeviction' }] },
     async (sim) => {
       const value = 'x'.repeat(12_000);
       const outcome = holdOutcome(sim);

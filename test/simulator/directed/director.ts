@@ -63,7 +63,7 @@ function keyAt(position: number): string {
 export const FILLER = 'x'.repeat(800);
 export const fillerKeys = (key: string): string[] => Array.from({ length: 12 }, (_, i) => `${key}filler${i}`);
 
-export function lifeOf({ life, host }: SimNode): Life {
+export function incarnationByNode({ life, host }: SimNode): Life {
   assert(life !== undefined, `${host} runs`);
   return life;
 }
@@ -180,7 +180,7 @@ export class Director {
   // ------------------------------------------------------------------ clients
 
   ask(node: SimNode, request: KvRequest): Promise<KvReply | DcacheError> {
-    return askLife(lifeOf(node), request);
+    return askLife(incarnationByNode(node), request);
   }
 
   /**
@@ -192,7 +192,7 @@ export class Director {
     const transaction = transactions.history.begin(reads, writes);
     const keys = [...new Set([...writes, ...reads])];
     const request = commandsRequest(keys.map(fromLatin1), commandsOf(transaction), writes.length === 0);
-    return transactions.send(transaction, lifeOf(node ?? this.primary(keys[0] ?? A)), request);
+    return transactions.send(transaction, incarnationByNode(node ?? this.primary(keys[0] ?? A)), request);
   }
 
   /** Works like `transact`, for a write that must succeed. */
@@ -270,7 +270,7 @@ export class Director {
 
   /** Works like `failOver`, but the former primary keeps accepting requests and does not learn of its successor. */
   depose(key: string): Promise<SimNode> {
-    return this.failOver(key, (node) => lifeOf(node).controlThread.pause());
+    return this.failOver(key, (node) => incarnationByNode(node).controlThread.pause());
   }
 
   async stopAll(): Promise<void> {

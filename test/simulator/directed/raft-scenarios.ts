@@ -11,7 +11,7 @@ import { RaftSimPlane } from '../raft-mode.js';
 import { RequestSender } from '../requests.js';
 import { commandsRequest, repliesIn } from '../transaction-clients.js';
 import { CALM_RAFT } from './calm-parameters.js';
-import { A, B, type Director, lifeOf, type Scenario, setOf } from './director.js';
+import { A, B, type Director, incarnationByNode, type Scenario, setOf } from './director.js';
 
 function restartEmpty(node: SimNode): void {
   node.crash();
@@ -20,11 +20,13 @@ function restartEmpty(node: SimNode): void {
 }
 
 function handOver(sim: Director): Promise<SimNode> {
-  return sim.failOver(A, (node) => lifeOf(node).controlThread.post(() => lifeOf(node).control.handOverLeadership()));
+  return sim.failOver(A, (node) =>
+    incarnationByNode(node).controlThread.post(() => incarnationByNode(node).control.handOverLeadership()),
+  );
 }
 
 async function sendForeignWrite(sim: Director, { clientAddress }: SimNode): Promise<void> {
-  const client = { host: 'client', thread: lifeOf(sim.leader).dataThread };
+  const client = { host: 'client', thread: incarnationByNode(sim.leader).dataThread };
   const sender = new RequestSender(
     sim.world,
     client,
@@ -66,7 +68,7 @@ export const RAFT_SCENARIOS: Record<string, Scenario> = {
       sim.isolate(leader);
       for (let i = 0; i < 12; i++) {
         replies.push(
-          lifeOf(leader)
+          incarnationByNode(leader)
             .execute(setOf(`lost${i}`, '1'), 5_000, false)
             .catch(asDcacheError),
         );
@@ -91,7 +93,7 @@ export const RAFT_SCENARIOS: Record<string, Scenario> = {
       const former = await sim.depose(A);
       await sim.write(A);
       void sim.transact([A], [], former);
-      lifeOf(former).resume();
+      incarnationByNode(former).resume();
       await sim.pass();
     },
   ],
@@ -127,11 +129,11 @@ export const RAFT_SCENARIOS: Record<string, Scenario> = {
       assert(peer !== undefined, 'there is a third node');
       // The greeting of the moved node is lost, and the peer learns the address from the log before it is repeated.
       sim.world.network.cut(node.host, peer.host);
-      lifeOf(peer).controlThread.pause();
+      incarnationByNode(peer).controlThread.pause();
       node.start();
       await sim.pass(300);
       sim.world.network.heal();
-      lifeOf(peer).resume();
+      incarnationByNode(peer).resume();
       await sim.pass(200);
       await sim.failOver(A);
     },
@@ -148,7 +150,7 @@ export const RAFT_SCENARIOS: Record<string, Scenario> = {
   'dictionaries change while writes are in flight': [
     { ...CALM_RAFT, compresses: true, network: { ...CALM_RAFT.network, minDelayMs: 30, maxDelayMs: 30 } },
     async (sim) => {
-      const { plane } = lifeOf(sim.leader);
+      const { plane } = incarnationByNode(sim.leader);
       const store = plane instanceof RaftSimPlane && plane.stateMachine.store;
       assert(store instanceof SegmentKvStore, 'the leader has a segment store');
       for (let i = 0; i < 300; i++) {
@@ -184,7 +186,9 @@ export const RAFT_SCENARIOS: Record<string, Scenario> = {
       const script = { ...request.script, program: asLongProgram(request.script.program) };
       for (let i = 0; i < 20; i++) {
         await sim.ask(sim.leader, setOf(B, 'old'));
-        const scripted = sim.pass(1).then(() => lifeOf(sim.leader).execute({ ...request, script }, 1_000, false));
+        const scripted = sim
+          .pass(1)
+          .then(() => incarnationByNode(sim.leader).execute({ ...request, script }, 1_000, false));
         await sim.pass(i / 8);
         await sim.ask(sim.leader, setOf(B, 'new'));
         const taken = repliesIn(await scripted)?.[1];

@@ -7,7 +7,7 @@ import type { SimNode } from '../node.js';
 import { Trace } from '../trace.js';
 import { World } from '../world.js';
 import { calmEcc, ECC, withJournals } from './calm-parameters.js';
-import { A, B, C, type Director, FILLER, fillerKeys, lifeOf, type Scenario, setOf } from './director.js';
+import { A, B, C, type Director, FILLER, fillerKeys, incarnationByNode, type Scenario, setOf } from './director.js';
 
 /** Gives a copy of A to a near cache that answers no recall and has the slowest allowed clock. Returns when it expires. */
 function promiseCopy(sim: Director): number {
@@ -48,14 +48,14 @@ export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
   'a primary is paused together with its clock': [
     calmEcc({ clocksStandStill: true }),
     async (sim) => {
-      const { machine, dataThread } = lifeOf(sim.primary(A));
+      const { machine, dataThread } = incarnationByNode(sim.primary(A));
       machine.stop();
       dataThread.pause();
       sim.isolate(sim.primary(A));
       const former = await sim.depose(A);
       await sim.write(A);
       void sim.transact([A], [], former);
-      lifeOf(former).resume();
+      incarnationByNode(former).resume();
       await sim.pass();
     },
   ],
@@ -67,7 +67,7 @@ export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
     sim.stallReplication(C, [learner]);
     learner.start();
     await sim.pass(2_000);
-    for (const key of [A, B]) lifeOf(sim.primary(key)).dataThread.pause();
+    for (const key of [A, B]) incarnationByNode(sim.primary(key)).dataThread.pause();
     learner.crash();
     sim.ecc.net.heal();
     learner.start();
@@ -99,7 +99,7 @@ export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
 
   'a write with an event is not committed': async (sim) => {
     let events = 0;
-    lifeOf(sim.primary(A)).watch.listen('$', () => void events++);
+    incarnationByNode(sim.primary(A)).watch.listen('$', () => void events++);
     sim.stallReplication(A);
     const write = sim.ask(sim.primary(A), setOf(A, '1'));
     await sim.pass();

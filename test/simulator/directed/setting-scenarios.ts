@@ -6,7 +6,7 @@ import { CALM_RAFT, calmEcc, ECC } from './calm-parameters.js';
 import { A, type Director, type Scenario, setOf } from './director.js';
 import type { RegistryEntry } from '../../../src/cluster/membership/registry.js';
 
-const LEAST_BYTES = minMemoryLimitBytes({ ...ECC.code, layout: ECC.layout });
+const MIN_BYTES = minMemoryLimitBytes({ ...ECC.code, layout: ECC.layout });
 /** More than one partition can hold under that limit, most of which is reserved. */
 const EXCESS_BYTES = 900_000;
 const VALUE = 'x'.repeat(12_000);
@@ -107,24 +107,24 @@ function resyncUnder(maxBytes: number | ''): (sim: Director) => Promise<void> {
 
 export const SETTING_SCENARIOS: Record<string, Scenario> = {
   'a limit below the data evicts in raft mode': [CALM_RAFT, lowerWithEviction(1024 ** 2, 1024 ** 2)],
-  'a limit below the data evicts in ecc mode': lowerWithEviction(LEAST_BYTES, EXCESS_BYTES),
-  'a node resyncs under a limit below the data': resyncUnder(LEAST_BYTES),
+  'a limit below the data evicts in ecc mode': lowerWithEviction(MIN_BYTES, EXCESS_BYTES),
+  'a node resyncs under a limit below the data': resyncUnder(MIN_BYTES),
   'a node resyncs after a reset to a limit below the data': [
-    { ...calmEcc(), memoryRules: [{ maxBytes: LEAST_BYTES, policy: 'noeviction' }] },
+    { ...calmEcc(), memoryRules: [{ maxBytes: MIN_BYTES, policy: 'noeviction' }] },
     resyncUnder(''),
   ],
 
   'the limit of a full cluster is raised': async (sim) => {
-    await configure(sim, 0, LEAST_BYTES, 'noeviction');
+    await configure(sim, 0, MIN_BYTES, 'noeviction');
     await write(sim, 'lasting', Infinity);
-    await commit(sim, 1, 2 * LEAST_BYTES, 'noeviction');
-    await sim.until('all nodes have the limit', () => isWithin(sim, 2 * LEAST_BYTES));
+    await commit(sim, 1, 2 * MIN_BYTES, 'noeviction');
+    await sim.until('all nodes have the limit', () => isWithin(sim, 2 * MIN_BYTES));
     await expectWrites(sim, 'raised', 1);
   },
 
   'the grants of a high limit exceed a lower one': async (sim) => {
     await configure(sim, 0, 1024 ** 3, 'noeviction');
-    await configure(sim, 1, LEAST_BYTES, 'noeviction');
+    await configure(sim, 1, MIN_BYTES, 'noeviction');
     sim.expect('I48: an empty cluster admits writes', (await write(sim, 'later', 1)).length, 1);
   },
 };

@@ -12,13 +12,13 @@ import { RaftSimPlane } from '../raft-mode.js';
 import type { Parameters } from '../scenario/parameters.js';
 import { repliesIn } from '../transaction-clients.js';
 import { CALM_RAFT, calmEcc, ECC, withJournals } from './calm-parameters.js';
-import { A, B, C, type Director, inBothModes, lifeOf, programOf, type Scenario, setOf } from './director.js';
+import { A, B, C, type Director, inBothModes, incarnationByNode, programOf, type Scenario, setOf } from './director.js';
 
 /** It is shorter than any round trip, so that no entry goes unnoticed. */
 const TICK_MS = 0.1;
 /** Disk faults take long to simulate, so they strike only once in this many entries. */
 const DISK_STRIDE = 9;
-const LEAST_MEMORY_BYTES = minMemoryLimitBytes({ ...ECC.code, layout: ECC.layout });
+const MIN_MEMORY_BYTES = minMemoryLimitBytes({ ...ECC.code, layout: ECC.layout });
 const SNAPSHOTTING_RAFT: Parameters = { ...CALM_RAFT, snapshots: { minLogBytes: 500, keptEntries: 0 } };
 
 const times = <Item>(count: number, make: (i: number) => Item): Item[] =>
@@ -72,7 +72,7 @@ async function generationOf(sim: Director, keys: readonly string[]): Promise<num
 }
 
 function storeOf(node: SimNode): RaftSimPlane['stateMachine'] {
-  const { plane } = lifeOf(node);
+  const { plane } = incarnationByNode(node);
   assert(plane instanceof RaftSimPlane, 'the scenario runs in raft mode');
   return plane.stateMachine;
 }
@@ -150,7 +150,7 @@ async function failDisk<Fault extends string>(
 
 /** Sends a request as the Redis port does, whose clients have no deadline of their own. */
 function askPatiently(node: SimNode, request: KvRequest, timeoutMs: number): Promise<string> {
-  const { dataThread, plane } = lifeOf(node);
+  const { dataThread, plane } = incarnationByNode(node);
   return new Promise((resolve) => {
     const caller: Caller = {
       onReply: ({ type }) => resolve(type),
@@ -228,7 +228,7 @@ export const STAGED_SCENARIOS: Record<string, Scenario> = {
   },
 
   'memory fills up before a batch is applied': [
-    { ...calmEcc(), memoryRules: [{ maxBytes: LEAST_MEMORY_BYTES, policy: 'noeviction' }] },
+    { ...calmEcc(), memoryRules: [{ maxBytes: MIN_MEMORY_BYTES, policy: 'noeviction' }] },
     async (sim) => {
       const outcome = sim.hold(['commit', 'query']);
       await sim.stage(`set ${A} 1`, `set ${B} ${'x'.repeat(12_000)}`, ...padding(B, 20));

@@ -13,7 +13,7 @@ import type { EccLife } from './ecc-life.js';
 
 export interface EccCluster {
   /** Those that run. */
-  readonly lives: readonly EccLife[];
+  readonly incarnations: readonly EccLife[];
   readonly nowMs: number;
   /** Newest that is committed anywhere. */
   readonly map: ClusterMap;
@@ -24,18 +24,20 @@ export interface EccCluster {
   fail(invariant: string, details: string): void;
 }
 
-export function lifeOf({ lives }: EccCluster, member: GroupMember): EccLife | undefined {
-  return lives.find(({ self }) => sameMember(self, member));
+export function incarnationByNode({ incarnations }: EccCluster, member: GroupMember): EccLife | undefined {
+  return incarnations.find(({ self }) => sameMember(self, member));
 }
 
 /** Members in sync that run, or have left all on their disks. */
 export function survivorsOf(cluster: EccCluster, group: Group): readonly GroupMember[] {
-  return group.inSync.filter((member) => lifeOf(cluster, member) !== undefined || cluster.isOnDisk(group, member));
+  return group.inSync.filter(
+    (member) => incarnationByNode(cluster, member) !== undefined || cluster.isOnDisk(group, member),
+  );
 }
 
 /** Members that have handed over, and that still run or have left everything on their disks (I35). */
 export function departedSurvivorsOf(cluster: EccCluster, group: Group): readonly GroupMember[] {
   return departedMembers(group).filter(
-    (member) => lifeOf(cluster, member) !== undefined || cluster.isOnDisk(group, member),
+    (member) => incarnationByNode(cluster, member) !== undefined || cluster.isOnDisk(group, member),
   );
 }

@@ -55,7 +55,7 @@ export class EccLife {
 
   /** Takes note of the latest lease grant, as a read would. */
   adoptGrant(): void {
-    this.lease.look();
+    this.lease.check();
   }
 
   /** Whether the main thread has done anything since the last question. */

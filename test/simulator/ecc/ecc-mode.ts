@@ -18,7 +18,7 @@ import type { PlaneDeps, PlaneSetup, SimMode } from '../sim-mode.js';
 import type { World } from '../world.js';
 import { DataNet } from './data-net.js';
 import { DeclaredLosses, rolledBackBy } from './declared-losses.js';
-import { lifeOf, type EccCluster } from './ecc-cluster.js';
+import { incarnationByNode, type EccCluster } from './ecc-cluster.js';
 import type { EccLife } from './ecc-life.js';
 import { eccMishaps } from './ecc-mishaps.js';
 import { EccSimPlane } from './ecc-plane.js';
@@ -219,7 +219,7 @@ export class EccMode implements SimMode, EccCluster {
 
   // ------------------------------------------------------------------ EccCluster
 
-  get lives(): readonly EccLife[] {
+  get incarnations(): readonly EccLife[] {
     return this.running;
   }
 
@@ -245,7 +245,7 @@ export class EccMode implements SimMode, EccCluster {
 
   // ------------------------------------------------------------------ SimMode
 
-  speaker(dataAddress: string): ReturnType<SimMode['speaker']> {
+  nodeIdentity(dataAddress: string): ReturnType<SimMode['nodeIdentity']> {
     return { mode: 'ecc', dataAddress, ...this.ecc.code };
   }
 
@@ -451,7 +451,7 @@ export class EccMode implements SimMode, EccCluster {
     for (const nodeId of group.holders) {
       const member = group.inSync.find((other) => other.nodeId === nodeId);
       if (member === undefined) return `${nodeId} is not in sync`;
-      const life = lifeOf(this, member);
+      const life = incarnationByNode(this, member);
       if (life === undefined || !sameMember(life.self, member)) return `${nodeId} is in sync in an earlier life`;
       if (life.replicas.get(group.id)?.epoch !== group.epoch) return `${nodeId} has another epoch`;
     }

@@ -115,9 +115,9 @@ export class EccSimPlane implements SimPlane {
 
   constructor(shared: EccPlaneDeps, deps: PlaneDeps) {
     const { world, ecc, net, codec, logs, shards, folders, newestMap, onRebuild } = shared;
-    const { host, speaker, thread, prng, clock, disk } = deps;
+    const { host, nodeIdentity, thread, prng, clock, disk } = deps;
     const memoryRules = folders.memoryRulesFor(disk, deps.memoryRules);
-    const { nodeId, incarnation } = speaker;
+    const { nodeId, incarnation } = nodeIdentity;
     assert(isIncarnation(incarnation), 'an incarnation is drawn from its range');
     const self = { nodeId, incarnation };
     const memory = newLeaseMemory();
@@ -126,7 +126,9 @@ export class EccSimPlane implements SimPlane {
     this.disk = values;
     const startedAtMs = world.time.nowMs;
     this.persistNow = () => shared.persistAt(lateMs, startedAtMs);
-    this.shutdownImages = restoredImages.lives.filter(({ isJournaled }) => !isJournaled).map(({ group }) => group);
+    this.shutdownImages = restoredImages.incarnations
+      .filter(({ isJournaled }) => !isJournaled)
+      .map(({ group }) => group);
     this.life = new EccLife({ host, self, thread, restoredImages, newestMap, readGrant: leaseReader(memory) });
     this.save = (isNeeded) => {
       if (this.isStopped) return folders.write(disk, values, this.checkpoints, this.side.exportImages(), isNeeded);
@@ -145,7 +147,7 @@ export class EccSimPlane implements SimPlane {
       wallMs: () => clock.nowMs(),
       forwarder: new RequestSender(world, { host, thread }, prng.fork(), bondTo(deps.clusterId)),
       readGrant: leaseReader(memory),
-      processorMs: () => thread.nowMs() * ecc.placeLoads.processors,
+      cpuTimeMs: () => thread.nowMs() * ecc.placeLoads.processors,
       compression: world.parameters.compresses ? simCompression(thread, prng.fork()) : undefined,
       scripts: scriptsOf(deps.watch),
       watch: deps.watch,
@@ -192,7 +194,7 @@ export class EccSimPlane implements SimPlane {
       host,
       thread,
       cluster: world.name,
-      address: speaker.dataAddress,
+      address: nodeIdentity.dataAddress,
       self: { ...self, ...ecc.code, clusterId: deps.clusterId },
       clusterVersion: () => this.side.currentView?.clusterVersion ?? 0,
       handler: this.side,
@@ -219,7 +221,7 @@ export class EccSimPlane implements SimPlane {
           groupsPerNode: ecc.groupsPerNode,
           replaceAfterMs: ecc.replaceAfterMs,
           zone: zoneOfHost(host, ecc.zones),
-          resumes: restoredImages.lives,
+          resumes: restoredImages.incarnations,
         },
       },
       controlParts: { publishLease: leasePublisher(memory) },

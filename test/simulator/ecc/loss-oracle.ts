@@ -6,7 +6,7 @@
 import type { Group } from '../../../src/cluster/map/cluster-map.js';
 import type { SimNode } from '../node.js';
 import type { World } from '../world.js';
-import { departedSurvivorsOf, lifeOf, survivorsOf, type EccCluster } from './ecc-cluster.js';
+import { departedSurvivorsOf, incarnationByNode, survivorsOf, type EccCluster } from './ecc-cluster.js';
 import { mapCommandOf } from './invariants/map-checker.js';
 
 /** What a disturbance does to heartbeats and links may have an effect for so long after it. */
@@ -139,7 +139,9 @@ export class LossOracle {
   private deadIn(group: Group): ReadonlySet<string> {
     const dead = group.inSync.filter((member) => {
       return (
-        this.isDamaged(member.nodeId) || this.doomed.has(member.nodeId) || lifeOf(this.cluster, member) === undefined
+        this.isDamaged(member.nodeId) ||
+        this.doomed.has(member.nodeId) ||
+        incarnationByNode(this.cluster, member) === undefined
       );
     });
     return new Set(dead.map(({ nodeId }) => nodeId));

@@ -17,7 +17,7 @@ import type { SimPlane } from '../sim-mode.js';
 import type { World } from '../world.js';
 
 /** Of those that clients write to. */
-const MOST_KEYS = 12;
+const MAX_KEYS = 12;
 const MAX_THINK_MS = 20;
 const MAX_DELAY_MS = 4;
 
@@ -59,7 +59,7 @@ export class NearReader {
   private work(): void {
     const { prng, world, links } = this;
     const { keys, keyNames } = world.parameters.workload;
-    const names = Array.from({ length: Math.min(keys, MOST_KEYS) }, (_, i) => keyNames[i] ?? `k${i}`);
+    const names = Array.from({ length: Math.min(keys, MAX_KEYS) }, (_, i) => keyNames[i] ?? `k${i}`);
     const missing = names.filter((name) => !this.readNear(name));
     if (missing.length > 0) this.fetch(prng.pick(missing));
     if (this.nowMs() - this.renewedAtMs > PROMISE_MS / 3) {

@@ -54,7 +54,7 @@ export class ValueFolders {
     const disk = this.world.nodes.find(({ host }) => host === nodeId)?.disk;
     const image = disk && this.of(disk).left.get(group.id);
     const names = [incarnation, formerMember(group, nodeId)?.incarnation];
-    return image?.lives.some((life) => names.includes(life)) === true ? image : undefined;
+    return image?.incarnations.some((life) => names.includes(life)) === true ? image : undefined;
   }
 
   /** Whether that is all that it has acknowledged. */

@@ -118,7 +118,7 @@ export const ECC_MUTATIONS = [
     name: 'fields-lost-when-buckets-are-split',
     breaks: 'a field that was set stays, whatever the number of buckets',
     file: 'src/store/hashes/hash-draft.ts',
-    find: 'this.put(first + count, goes.subarray(0, goBytes));',
+    find: 'this.put(first + count, goes.subarray(0, removedBytes));',
     put: 'this.put(first + count, EMPTY_BYTES);',
   },
   {
@@ -148,7 +148,7 @@ export const ECC_MUTATIONS = [
     breaks: 'I6: committed is what all members have',
     file: 'src/replication/primary.ts',
     find: 'index = Math.min(index, peer.matched);',
-    put: 'index = Math.min(index, Math.max(...this.backups.map(({ matched }) => matched)));',
+    put: 'index = Math.min(index, Math.max(...this.replicas.map(({ matched }) => matched)));',
   },
   {
     name: 'declared-learner-not-waited-for',
@@ -200,7 +200,7 @@ export const ECC_MUTATIONS = [
     scenario: 'a primary with broken data links does not release its group',
     breaks: 'I4(c): a primary leaves when its lease is over, or it has let go',
     file: 'src/cluster/map/observations.ts',
-    find: 'return !isQuiet(observed) && (leaseIsOver(observed, group, member) || hasLetGo(observed, group, member));',
+    find: 'return !isQuiet(observed) && (hasLeaseExpired(observed, group, member) || hasLetGo(observed, group, member));',
     put: 'return !isQuiet(observed);',
   },
   {
@@ -311,7 +311,7 @@ export const ECC_MUTATIONS = [
     name: 'freed-before-all-have-applied-it',
     breaks: 'I9: bytes are freed when every member has applied the release',
     file: 'src/replication/primary.ts',
-    find: 'for (const peer of this.backups) index = Math.min(index, peer.applied);',
+    find: 'for (const peer of this.replicas) index = Math.min(index, peer.applied);',
     put: '',
   },
   {
@@ -349,8 +349,8 @@ export const ECC_MUTATIONS = [
     rare: true,
     breaks: 'I2: a miss is answered once the removal is committed',
     file: 'src/actors/ecc/partition/slow-path.ts',
-    find: 'const index = isOver ? this.service.change(() => decisions.removeIfOver(request, nowMs)).index : 0;',
-    put: 'const index = isOver ? 0 : 0;',
+    find: 'const index = isGone ? this.service.change(() => decisions.removeIfExpired(request, nowMs)).index : 0;',
+    put: 'const index = isGone ? 0 : 0;',
   },
   {
     name: 'dead-bytes-not-counted',
@@ -428,14 +428,14 @@ export const ECC_MUTATIONS = [
     name: 'two-holders-in-one-zone-too-many',
     breaks: 'I19: the holders of a group are spread evenly over the zones when all is at rest',
     file: 'src/cluster/placement/move-plan.ts',
-    find: 'zone === giver.zone ? 0 : (others[position] ?? 0) - holders',
-    put: 'zone === giver.zone ? 0 : (others[position] ?? 0) - holders - 2',
+    find: 'zone === donor.zone ? 0 : (others[position] ?? 0) - holders',
+    put: 'zone === donor.zone ? 0 : (others[position] ?? 0) - holders - 2',
   },
   {
     name: 'planner-never-rests',
     breaks: 'I19: while nothing else changes, no place moves any more',
     file: 'src/cluster/placement/move-plan.ts',
-    find: 'if (gain < LEAST_GAIN * weight || gain <= (best?.gain ?? 0)) continue;',
+    find: 'if (gain < MIN_GAIN * weight || gain <= (best?.gain ?? 0)) continue;',
     put: 'if (gain <= (best?.gain ?? -99)) continue;',
   },
   {
@@ -490,8 +490,8 @@ export const ECC_MUTATIONS = [
     rare: true,
     breaks: 'I21: the next life of a node does not speak for the one that the map has',
     file: 'src/cluster/dictionaries/dictionaries.ts',
-    find: 'lives(observed, member) &&',
-    put: 'lives !== undefined &&',
+    find: 'incarnations(observed, member) &&',
+    put: 'incarnations !== undefined &&',
   },
   {
     // A link has to stall just when the last old value is replaced, and for as long as it takes to drop the dictionary; then the primary has to go.
@@ -521,8 +521,8 @@ export const ECC_MUTATIONS = [
     name: 'image-given-up-by-an-old-map',
     breaks: 'I29: an image waits until the map has decided on it',
     file: 'src/replication/group-image.ts',
-    find: 'mapIndex < image.mapIndex || image.lives',
-    put: 'mapIndex < image.mapIndex && image.lives',
+    find: 'mapIndex < image.mapIndex || image.incarnations',
+    put: 'mapIndex < image.mapIndex && image.incarnations',
   },
   {
     name: 'memory-sums-kept-through-a-change',

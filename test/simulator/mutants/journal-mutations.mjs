@@ -32,7 +32,7 @@ export const JOURNAL_MUTATIONS = [
     name: 'journal-whole-without-its-mark',
     breaks: 'I31: a life of everysec is whole only when it was stopped',
     file: 'src/actors/ecc/disk/journal.ts',
-    find: 'isWhole: saysWhole }',
+    find: 'isWhole: marksWhole }',
     put: 'isWhole: true }',
   },
   {

@@ -31,7 +31,7 @@ export const RETAINED_MUTATIONS = [
     breaks: 'I60: a journal records the dropped dictionaries that it has outlasted',
     scenario: 'a journal has outlasted dictionaries',
     file: 'src/replication/journal-replay.ts',
-    find: 'this.spokenFor(record.group)?.setHistory(record.history)',
+    find: 'this.coveredGroup(record.group)?.setHistory(record.history)',
     put: 'undefined',
   },
   {
@@ -103,8 +103,8 @@ export const RETAINED_MUTATIONS = [
     breaks: 'I64 a: a refused write has no effect',
     scenario: 'writes are in flight when their group loses its redundancy',
     file: 'src/actors/ecc/local-group.ts',
-    find: 'this.deps.isHindered() || this.lacksReplicas',
-    put: 'this.deps.isHindered()',
+    find: 'this.deps.isImpaired() || this.lacksReplicas',
+    put: 'this.deps.isImpaired()',
   },
   {
     name: 'commit-confirmed-without-replicas',

@@ -24,7 +24,7 @@ import { QUEUE, QueueNode } from './queue-node.js';
 
 const PUSHERS = 2;
 const MAX_THINK_MS = 600;
-const LOOK_MS = 100;
+const CHECK_INTERVAL_MS = 100;
 const MAX_CHECKER_STEPS = 100_000;
 
 interface Waiting {
@@ -118,13 +118,14 @@ export class QueueClients {
     const oldest = [...waiting].filter(({ sinceMs }) => sinceMs === first.sinceMs);
     // A client that is slow to handle its wake-up is skipped, with all clients of its node, until the wait queue hears
     // from it.
-    let isCalm = this.areAllInLine() && [...waiting].every(({ turnOverMs }) => turnOverMs + MAX_DELAY_MS < beganMs);
-    const forget = [...waiting].map(({ node }) => node.life.topology.listen(() => (isCalm = false)));
+    let isQuiescent =
+      this.areAllInLine() && [...waiting].every(({ turnOverMs }) => turnOverMs + MAX_DELAY_MS < beganMs);
+    const forget = [...waiting].map(({ node }) => node.life.topology.listen(() => (isQuiescent = false)));
     await this.push('the last', first.node);
     await this.untilTaken();
     for (const each of forget) each();
     // Whoever takes a second is passed over.
-    if (!isCalm || waiting.size === count || world.time.nowMs - beganMs > 900) return;
+    if (!isQuiescent || waiting.size === count || world.time.nowMs - beganMs > 900) return;
     const isPassedOver = oldest.every((one) => waiting.has(one));
     if (isPassedOver) world.invariants.fail('I24: who has waited longest is served', `not ${first.client}`);
     else if (count > oldest.length) world.reach.count('waits served in their order');
@@ -145,7 +146,7 @@ export class QueueClients {
 
   private async until(problem: string, holds: (node: QueueNode) => boolean | Promise<boolean>): Promise<void> {
     this.problem = problem;
-    for (let isSo = false; !isSo; await pause(this.world, LOOK_MS)) {
+    for (let isSo = false; !isSo; await pause(this.world, CHECK_INTERVAL_MS)) {
       const node = this.someNode();
       isSo = node !== undefined && (await holds(node));
     }

@@ -190,10 +190,10 @@ function drawEviction(draw: Draw, { k, m }: Code): Eviction | undefined {
       [{ count: 16, bytes: 8 * KIB }, largest],
     ),
   );
-  const leastBytes = minMemoryLimitBytes({ k, m, layout });
+  const minBytes = minMemoryLimitBytes({ k, m, layout });
   const policy = draw.one<EvictionPolicy>('eviction', 'lru', 'lru', 'ttl');
   // One for all: a node that comes back with less than it had cannot hold its part, and says so for minutes.
-  return { layout, memoryRules: [{ maxBytes: leastBytes + draw.one('cap', 0, 0, 128 * KIB), policy }] };
+  return { layout, memoryRules: [{ maxBytes: minBytes + draw.one('cap', 0, 0, 128 * KIB), policy }] };
 }
 
 /** Late enough for something to be there, mostly early enough for the rest of the run to be about what follows. */

@@ -24,7 +24,7 @@ class Scene {
   constructor() {
     const watch = new KeyWatch();
     watch.onSweepDue = () => (this.isDue = true);
-    this.store = new SegmentKvStore({ news: new KeyEventBuffer(watch) });
+    this.store = new SegmentKvStore({ keyEvents: new KeyEventBuffer(watch) });
     const formats = { knowsCollections: true, hasSmallRecords: true, hasLargeElements: true } as const;
     this.store.setMemoryRules({ ...this.store.memoryRules, ...formats });
   }

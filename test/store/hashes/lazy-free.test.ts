@@ -63,12 +63,12 @@ function settle(): void {
   expect(leftoversIn(store.segmentStore)).toBeUndefined();
 }
 
-function expectEqualCopy(goOn: (each: SegmentKvStore) => void): void {
+function expectEqualCopy(resume: (each: SegmentKvStore) => void): void {
   const copy = new SegmentKvStore();
   const restore = copy.startRestore();
   for (const piece of store.snapshot().pieces()) restore.write(piece);
   restore.finish();
-  [store, copy].forEach(goOn);
+  [store, copy].forEach(resume);
   expect(copy.stateHash()).toBe(store.stateHash());
 }
 

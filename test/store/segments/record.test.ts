@@ -56,12 +56,17 @@ describe('a record', () => {
 
   it('fits the room that its largest value was computed for, and wastes a few bytes of it at most', () => {
     fc.assert(
-      fc.property(kind, fc.integer({ min: 1, max: 500 }), fc.integer({ min: 600, max: 300_000 }), (kind, key, room) => {
-        const valueBytes = largestValueBytes(kind, key, room, false);
-        const size = recordBytes(kind, key, valueBytes, false);
-        expect(size).toBeLessThanOrEqual(room);
-        expect(size).toBeGreaterThan(room - 12);
-      }),
+      fc.property(
+        kind,
+        fc.integer({ min: 1, max: 500 }),
+        fc.integer({ min: 600, max: 300_000 }),
+        (kind, key, allocator) => {
+          const valueBytes = largestValueBytes(kind, key, allocator, false);
+          const size = recordBytes(kind, key, valueBytes, false);
+          expect(size).toBeLessThanOrEqual(allocator);
+          expect(size).toBeGreaterThan(allocator - 12);
+        },
+      ),
     );
   });
 

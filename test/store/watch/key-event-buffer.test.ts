@@ -8,14 +8,14 @@ import { KeyWatch } from '../../../src/store/watch/key-watch.js';
 const BRIEF: Lifetime = { type: 'ttl', ttlMs: 10 };
 
 let watch: KeyWatch;
-let news: KeyEventBuffer;
+let keyEvents: KeyEventBuffer;
 let store: SegmentKvStore;
 let told: string[];
 
 beforeEach(() => {
   watch = new KeyWatch();
-  news = new KeyEventBuffer(watch);
-  store = new SegmentKvStore({ news });
+  keyEvents = new KeyEventBuffer(watch);
+  store = new SegmentKvStore({ keyEvents });
   told = [];
 });
 
@@ -25,7 +25,7 @@ const listen = (classes: string): void =>
 function set(key: string, lifetime = FOREVER, bytes = 1): void {
   const value = new Uint8Array(bytes);
   const request = { type: 'set', key: Buffer.from(key), value, lifetime, condition: ALWAYS, returnOld: false } as const;
-  news.onWrite(request, store.apply(request), 0);
+  keyEvents.onWrite(request, store.apply(request), 0);
 }
 
 test('a write looks at the table once, and not at all while it is empty', () => {
@@ -47,10 +47,10 @@ test('an event waits for its commit', () => {
   listen('n');
   for (const index of [1, 2]) {
     set(`${index}`);
-    news.onLogged(index);
+    keyEvents.onLogged(index);
   }
-  news.onCommitted(1);
-  news.onCommitted(1);
+  keyEvents.onCommitted(1);
+  keyEvents.onCommitted(1);
   expect(told).toEqual(['new 1']);
 });
 
@@ -66,7 +66,7 @@ test('what is over is told once: small, large, a collection, or written over bef
   store.segmentStore.tick(10, 0);
   set('over');
   for (let ms = 10; ms < 20; ms++) store.advanceTime(ms);
-  news.onApplied(true);
+  keyEvents.onApplied(true);
   expect(told.sort()).toEqual(['expired hash', 'expired large', 'expired over', 'expired small']);
 });
 
@@ -74,7 +74,7 @@ test('each key that is evicted is told', () => {
   listen('e');
   store.setMemoryRules({ maxBytes: 8 * 2 ** 20, policy: 'lru' });
   for (let i = 0; i < 1_000; i++) set(`${i}`, FOREVER, 10_000);
-  news.onApplied(true);
+  keyEvents.onApplied(true);
   expect(told).toContain('evicted 0');
   expect(told.length).toBe(1_000 - store.stats().keys);
 });

@@ -43,12 +43,12 @@ export class DataLosses {
       const loss = known.find((other) => other.group === group && other.epoch === epoch);
       const decided = loss && withRollBack(loss, rollBackTo);
       if (decided === undefined) {
-        const told = `group ${group} has changed since the loss was previewed; preview it again`;
-        throw new DcacheError('INVALID_ARGUMENT', told);
+        const message = `group ${group} has changed since the loss was previewed; preview it again`;
+        throw new DcacheError('INVALID_ARGUMENT', message);
       }
       if (decided.missing.length > 0) {
-        const told = `group ${group} restarts empty on ${decided.missing.join(', ')}, which must be up: start it first`;
-        throw new DcacheError('NOT_ENOUGH_NODES', told);
+        const message = `group ${group} restarts empty on ${decided.missing.join(', ')}, which must be up: start it first`;
+        throw new DcacheError('NOT_ENOUGH_NODES', message);
       }
     }
     const isOver = ({ group, epoch }: AcceptedLoss): boolean => (this.group(group)?.epoch ?? 0) > epoch;
@@ -62,8 +62,8 @@ export class DataLosses {
    * applied.
    */
   async acknowledge(): Promise<void> {
-    const told = this.deps.map().groups.filter(({ loss }) => loss !== 'none');
-    const acknowledged = told.map(({ id: group, lossGeneration }) => ({ group, lossGeneration }));
+    const message = this.deps.map().groups.filter(({ loss }) => loss !== 'none');
+    const acknowledged = message.map(({ id: group, lossGeneration }) => ({ group, lossGeneration }));
     this.deps.monitor.acknowledgeLosses(acknowledged);
     this.deps.onAsked();
     await this.waiters.until(() =>

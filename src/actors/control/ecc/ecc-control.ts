@@ -27,7 +27,7 @@ export interface EccControlDeps extends Pick<
 > {
   readonly ecc: EccOptions;
   /** This node's identity, including its raft id. */
-  readonly speaker: NodeIdentity;
+  readonly nodeIdentity: NodeIdentity;
   readonly raft: RaftStateMachine;
   /** The interval between the Raft leader's heartbeats. */
   readonly raftHeartbeatMs: number;
@@ -52,7 +52,7 @@ export class EccControl {
   constructor(deps: EccControlDeps) {
     this.deps = deps;
     const { ecc, scheduler, logger, mainLiveness, log } = deps;
-    const { nodeId, incarnation, raftId } = deps.speaker;
+    const { nodeId, incarnation, raftId } = deps.nodeIdentity;
     assert(isIncarnation(incarnation), 'an incarnation is drawn from its range');
     this.self = { nodeId, incarnation, raftId };
     this.sender = new HeartbeatSender({

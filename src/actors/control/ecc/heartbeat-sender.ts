@@ -103,9 +103,9 @@ export class HeartbeatSender {
     const isNew = this.waitsForJournal || !sameRequests(report, this.report);
     this.waitsForJournal = false;
     // A stopping node hands over one group at a time, and each map change lets it begin the next.
-    const isNextTurn = report.leaving && report.mapIndex > this.report.mapIndex;
+    const isNextHandover = report.leaving && report.mapIndex > this.report.mapIndex;
     this.report = report;
-    if (isNew || isNextTurn) this.beat();
+    if (isNew || isNextHandover) this.beat();
   }
 
   /** Sends a heartbeat immediately to a new leader, which knows nothing about this node. */

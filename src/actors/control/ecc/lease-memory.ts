@@ -108,32 +108,32 @@ export class LeaseReader {
    * reading the value (I4 e).
    */
   isHeldFor(group: number): boolean {
-    this.look();
+    this.check();
     return this.endOf(group) > this.deps.nowMs();
   }
 
   leftMsFor(group: number): number {
-    this.look();
+    this.check();
     return Math.max(0, this.endOf(group) - this.deps.nowMs());
   }
 
   /** The remaining lease time for groups that the grant does not exclude, or 0 without a lease. */
   get leftMs(): number {
-    this.look();
+    this.check();
     return Math.max(0, this.endMs - this.deps.nowMs());
   }
 
   /** The map has been applied up to `index`. */
   onMapApplied(index: number): void {
     this.mapIndex = Math.max(this.mapIndex, index);
-    this.look();
+    this.check();
   }
 
   /**
    * Adopts the latest grant if it is usable. Call it more often than grants arrive. Otherwise an idle node would miss
    * the usable grants and, when a map change makes it a primary, find only a grant that requires the following change.
    */
-  look(): void {
+  check(): void {
     const { leaseEndMs, leaseMapIndex, exceptGroups } = this.deps.readGrant();
     if (leaseMapIndex > this.mapIndex || leaseEndMs <= this.endMs) return;
     this.earlierEndsMs = new Map(exceptGroups.map((group) => [group, this.endOf(group)]));

@@ -49,7 +49,7 @@ export class ClusterIdentity {
   }
 
   /** Returns this node's current identity. Called for every message from a peer. */
-  speaker(): NodeIdentity {
+  nodeIdentity(): NodeIdentity {
     const { raftId, clusterId = '', self } = this;
     const clusterVersion = this.clusterVersion();
     if (raftId !== self.raftId || clusterId !== self.clusterId || clusterVersion !== self.clusterVersion) {
@@ -58,12 +58,12 @@ export class ClusterIdentity {
     return this.self;
   }
 
-  takePlace(place: Enrollment): void {
+  takePlace(enrollment: Enrollment): void {
     const { nodeId, mode } = this.self;
-    const confState: ConfState = { ...EMPTY_CONF_STATE, voters: place.founders };
-    const clusterId = place.type === 'joined' ? place.clusterId : undefined;
+    const confState: ConfState = { ...EMPTY_CONF_STATE, voters: enrollment.founders };
+    const clusterId = enrollment.type === 'joined' ? enrollment.clusterId : undefined;
     this.log.bootstrap(confState);
-    this.log.setIdentity({ nodeId, mode, raftId: place.raftId, clusterId });
+    this.log.setIdentity({ nodeId, mode, raftId: enrollment.raftId, clusterId });
   }
 
   foundingEntry(clusterId: string, founders: readonly Member[]): Uint8Array {

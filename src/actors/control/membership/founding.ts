@@ -17,7 +17,7 @@ const HELLO_TIMEOUT_MS = 1_000;
 const JOIN_TIMEOUT_MS = 15_000;
 
 export interface FoundingDeps {
-  readonly speaker: () => NodeIdentity;
+  readonly nodeIdentity: () => NodeIdentity;
   readonly founders: readonly Founder[];
   /** Whether this node replaces the member of the same name even though that member had another address. */
   readonly replaces: boolean;
@@ -25,7 +25,7 @@ export interface FoundingDeps {
   readonly scheduler: Scheduler;
   /** Adds jitter, so that the rounds of several nodes do not coincide. */
   readonly prng: Prng;
-  onPlace(place: Enrollment): void;
+  onEnrollment(enrollment: Enrollment): void;
   /** Called after each inconclusive round. `obstacle` is undefined if the node only has to wait. */
   onProgress(obstacle: string | undefined): void;
   /** Called on an internal error, which terminates the search. */
@@ -46,7 +46,7 @@ export class Founding {
 
   constructor(deps: FoundingDeps) {
     this.deps = deps;
-    this.present = [deps.speaker().nodeId];
+    this.present = [deps.nodeIdentity().nodeId];
   }
 
   start(): void {
@@ -69,7 +69,7 @@ export class Founding {
     if (this.stopped) return;
     if (typeof outcome === 'object') {
       this.stopped = true;
-      this.deps.onPlace(outcome);
+      this.deps.onEnrollment(outcome);
       return;
     }
     // A peer that starts or stops may close one connection too, but not two.
@@ -81,19 +81,19 @@ export class Founding {
   }
 
   private async askAll(): Promise<readonly PeerAnswer[]> {
-    const self = this.deps.speaker();
+    const self = this.deps.nodeIdentity();
     const others = this.deps.founders.filter(({ nodeId }) => nodeId !== self.nodeId);
     const unsafe: string[] = [];
     const answers = await Promise.all(
-      others.map(async ({ controlAddress }, place): Promise<PeerAnswer | DcacheError | undefined> => {
+      others.map(async ({ controlAddress }, enrollment): Promise<PeerAnswer | DcacheError | undefined> => {
         try {
           return {
             address: controlAddress,
-            speaker: await this.deps.transport.hello(controlAddress, HELLO_TIMEOUT_MS),
+            nodeIdentity: await this.deps.transport.hello(controlAddress, HELLO_TIMEOUT_MS),
           };
         } catch (error) {
           if (!(error instanceof DcacheError)) throw error;
-          if (error instanceof UnsafeAddress) unsafe[place] = error.message;
+          if (error instanceof UnsafeAddress) unsafe[enrollment] = error.message;
           return error.code === 'UNREACHABLE' || error.code === 'DEADLINE_EXCEEDED' ? undefined : error;
         }
       }),
@@ -101,14 +101,14 @@ export class Founding {
     this.unsafe = [Object.values(unsafe)[0], this.unsafe[0]];
     const refusal = answers.find((answer) => answer instanceof DcacheError);
     if (refusal !== undefined) throw refusal;
-    return answers.filter((answer): answer is PeerAnswer => answer !== undefined && 'speaker' in answer);
+    return answers.filter((answer): answer is PeerAnswer => answer !== undefined && 'nodeIdentity' in answer);
   }
 
   /** Returns the enrollment or the obstacle, or undefined if there is neither. */
   private async decideAndAsk(answers: readonly PeerAnswer[]): Promise<Enrollment | string | undefined> {
     if (this.stopped) return undefined;
-    const self = this.deps.speaker();
-    this.present = [self.nodeId, ...answers.map(({ speaker }) => speaker.nodeId)];
+    const self = this.deps.nodeIdentity();
+    this.present = [self.nodeId, ...answers.map(({ nodeIdentity }) => nodeIdentity.nodeId)];
     const admission: Admission = decideAdmission(self, this.deps.founders, answers);
     this.joining = admission.type === 'join';
     switch (admission.type) {
@@ -116,7 +116,7 @@ export class Founding {
         return {
           type: 'found',
           raftId: admission.raftId,
-          founders: this.deps.founders.map((_, place) => place + 1),
+          founders: this.deps.founders.map((_, enrollment) => enrollment + 1),
         };
       case 'join':
         return this.join(admission.via);

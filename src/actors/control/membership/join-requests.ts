@@ -84,7 +84,7 @@ export class JoinRequests {
 
   private async confirm(asking: NodeIdentity): Promise<void> {
     const { nodeId, controlAddress } = asking;
-    const there = await this.whoIsThere(asking);
+    const there = await this.identityAt(asking);
     if (there.nodeId !== nodeId) {
       throw new DcacheError(
         'NODE_ID_IN_USE',
@@ -99,7 +99,7 @@ export class JoinRequests {
     );
   }
 
-  private async whoIsThere({ nodeId, controlAddress }: NodeIdentity): Promise<NodeIdentity> {
+  private async identityAt({ nodeId, controlAddress }: NodeIdentity): Promise<NodeIdentity> {
     try {
       return await this.deps.transport.hello(controlAddress, HELLO_TIMEOUT_MS);
     } catch (error) {

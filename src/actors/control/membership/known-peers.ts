@@ -18,7 +18,7 @@ export interface KnownPeersDeps {
   readonly self: NodeIdentity;
   readonly founders: readonly Founder[];
   readonly transport: Pick<PeerTransport, 'hello'>;
-  onFound(speaker: NodeIdentity): void;
+  onFound(nodeIdentity: NodeIdentity): void;
   /** Called on an internal error. */
   onFailure(error: unknown): void;
 }
@@ -56,9 +56,9 @@ export class KnownPeers {
 
   private async ask(controlAddress: string): Promise<void> {
     try {
-      const speaker = await this.deps.transport.hello(controlAddress, HELLO_TIMEOUT_MS);
-      this.found.set(speaker.nodeId, speaker.incarnation);
-      this.deps.onFound(speaker);
+      const nodeIdentity = await this.deps.transport.hello(controlAddress, HELLO_TIMEOUT_MS);
+      this.found.set(nodeIdentity.nodeId, nodeIdentity.incarnation);
+      this.deps.onFound(nodeIdentity);
     } catch (error) {
       // The peer is unreachable or was rejected, so it stays unknown.
       if (!(error instanceof DcacheError)) throw error;

@@ -48,7 +48,7 @@ import type { RaftStateMachine } from '../../raft-state-machine.js';
 const SMALL_CHANGE_BYTES = 64;
 
 /** The ticks between checks for a voter change or an address to record. */
-const TICKS_BETWEEN_LOOKS = 5;
+const TICKS_BETWEEN_CHECKS = 5;
 /** How many ticks a step of a machine's removal waits for the previous membership change to be applied. */
 const TICKS_PER_REMOVAL = 100;
 
@@ -97,26 +97,28 @@ export class Membership {
    * The original counts as running while this node is connected to it at its previous address, even if the log or
    * another node has already announced the new address.
    */
-  onPeerIdentity(speaker: NodeIdentity): void {
-    if (speaker.raftId === 0) return;
-    const before = this.peerIdentities.get(speaker.raftId);
-    const isElsewhere = before !== undefined && before.controlAddress !== speaker.controlAddress;
-    const isUp = (): boolean => this.deps.connected().get(speaker.raftId) === before?.controlAddress;
-    if (isElsewhere && before.incarnation !== speaker.incarnation && isUp()) {
+  onPeerIdentity(nodeIdentity: NodeIdentity): void {
+    if (nodeIdentity.raftId === 0) return;
+    const before = this.peerIdentities.get(nodeIdentity.raftId);
+    const isElsewhere = before !== undefined && before.controlAddress !== nodeIdentity.controlAddress;
+    const isUp = (): boolean => this.deps.connected().get(nodeIdentity.raftId) === before?.controlAddress;
+    if (isElsewhere && before.incarnation !== nodeIdentity.incarnation && isUp()) {
       throw new DcacheError(
         'NODE_ID_IN_USE',
-        `${speaker.nodeId} is running at ${before.controlAddress}: stop it there before starting it at ` +
-          `${speaker.controlAddress} with the same data directory`,
+        `${nodeIdentity.nodeId} is running at ${before.controlAddress}: stop it there before starting it at ` +
+          `${nodeIdentity.controlAddress} with the same data directory`,
       );
     }
     // Handshake identities are unauthenticated, so their number is bounded.
-    const isKnown = this.peerIdentities.has(speaker.raftId) || this.deps.members.byRaftId(speaker.raftId) !== undefined;
-    if (isKnown || this.peerIdentities.size < LIMITS.maxNodes) this.peerIdentities.set(speaker.raftId, speaker);
+    const isKnown =
+      this.peerIdentities.has(nodeIdentity.raftId) || this.deps.members.byRaftId(nodeIdentity.raftId) !== undefined;
+    if (isKnown || this.peerIdentities.size < LIMITS.maxNodes)
+      this.peerIdentities.set(nodeIdentity.raftId, nodeIdentity);
   }
 
   onTick(): void {
     this.countSilence();
-    if (++this.ticks % TICKS_BETWEEN_LOOKS !== 0) return;
+    if (++this.ticks % TICKS_BETWEEN_CHECKS !== 0) return;
     const members = this.deps.members.snapshot();
     const observed = this.observe();
     const change =
@@ -196,27 +198,27 @@ export class Membership {
    * records the incarnation.
    * @param replaces See PeerHandler.onJoinRequest.
    */
-  async admit(speaker: NodeIdentity, replaces: boolean): Promise<JoinAnswer> {
-    if (speaker.newestVersion < this.askedVersion) {
+  async admit(nodeIdentity: NodeIdentity, replaces: boolean): Promise<JoinAnswer> {
+    if (nodeIdentity.newestVersion < this.askedVersion) {
       throw new DcacheError('OVERLOADED', 'the cluster version is being raised; try again');
     }
     this.admissions++;
     try {
-      return await this.givePlace(speaker, replaces);
+      return await this.givePlace(nodeIdentity, replaces);
     } finally {
       this.admissions--;
     }
   }
 
-  private async givePlace(speaker: NodeIdentity, replaces: boolean): Promise<JoinAnswer> {
+  private async givePlace(nodeIdentity: NodeIdentity, replaces: boolean): Promise<JoinAnswer> {
     const { members } = this.deps;
-    const { nodeId, controlAddress, clientAddress, httpAddress, dataAddress, incarnation } = speaker;
+    const { nodeId, controlAddress, clientAddress, httpAddress, dataAddress, incarnation } = nodeIdentity;
     const { clusterId } = members;
     if (clusterId === undefined) throw new DcacheError('NO_LEADER', 'the cluster is bootstrapping; try again');
     const namesakes = members.list.filter((member) => member.nodeId === nodeId);
     const own = namesakes.find(({ admittedIncarnation }) => admittedIncarnation === incarnation);
     if (own !== undefined) return { type: 'admitted', raftId: own.raftId, clusterId, founders: members.founders };
-    if (isAdditionalWorker(nodeId, speaker)) this.checkWorker(speaker, namesakes);
+    if (isAdditionalWorker(nodeId, nodeIdentity)) this.checkWorker(nodeIdentity, namesakes);
     else if (namesakes.length === 0 && !members.expected.includes(nodeId)) {
       throw new DcacheError(
         'NOT_A_MEMBER',
@@ -230,7 +232,7 @@ export class Membership {
         `a node named ${nodeId} is up; stop it first, or start this one with another --id`,
       );
     }
-    this.checkWorkerCount(speaker);
+    this.checkWorkerCount(nodeIdentity);
     const before = namesakes.at(-1);
     // A founder that has never announced a client address never ran, and has no data to lose.
     const hasBeenHere = before !== undefined && before.clientAddress !== '';
@@ -241,7 +243,7 @@ export class Membership {
     if (namesakes.length === 0 && members.list.length >= LIMITS.maxNodes) throw tooManyNodes();
     const raftId = members.nextRaftId as RaftId;
     const addresses = { controlAddress, clientAddress, httpAddress, dataAddress };
-    const machine = isAdditionalWorker(nodeId, speaker) && { workerOf: speaker.machine };
+    const machine = isAdditionalWorker(nodeId, nodeIdentity) && { workerOf: nodeIdentity.machine };
     const member: Member = { raftId, nodeId, ...addresses, ...machine, admittedIncarnation: incarnation };
     this.proposeChangeOrThrow(planAdmission(members.snapshot(), this.deps.confState().learners, member));
     await this.waiters.until(() => members.byRaftId(raftId)?.nodeId === nodeId);
@@ -375,8 +377,8 @@ export class Membership {
     const bytes = registryBytes(applyRegistryChange(current(), change));
     // A change that leaves the libraries alone, such as a pause, must fit even then.
     if (bytes > LIMITS.maxRegistryBytes + (registryBytes(change) < SMALL_CHANGE_BYTES ? 16 * SMALL_CHANGE_BYTES : 0)) {
-      const told = `the function libraries would have ${bytes} bytes, at most ${LIMITS.maxRegistryBytes} are allowed`;
-      throw new DcacheError('VALUE_TOO_LARGE', `${told}; nothing was changed`);
+      const message = `the function libraries would have ${bytes} bytes, at most ${LIMITS.maxRegistryBytes} are allowed`;
+      throw new DcacheError('VALUE_TOO_LARGE', `${message}; nothing was changed`);
     }
     this.proposeCommandOrThrow({ type: 'registry', change });
     let next = current();
@@ -407,9 +409,9 @@ export class Membership {
   private staleAddresses(): readonly Member[] {
     const stale: Member[] = [];
     for (const member of this.deps.members.list) {
-      const speaker = this.peerIdentities.get(member.raftId);
-      if (speaker === undefined || speaker.nodeId !== member.nodeId) continue;
-      const { controlAddress, clientAddress, httpAddress, dataAddress } = speaker;
+      const nodeIdentity = this.peerIdentities.get(member.raftId);
+      if (nodeIdentity === undefined || nodeIdentity.nodeId !== member.nodeId) continue;
+      const { controlAddress, clientAddress, httpAddress, dataAddress } = nodeIdentity;
       const current: Member = { ...member, controlAddress, clientAddress, httpAddress, dataAddress };
       if (!sameMember(member, current)) stale.push(current);
     }

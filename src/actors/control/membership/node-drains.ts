@@ -18,7 +18,7 @@ import { isLeaveRefused } from '../../../cluster/placement/planned-hand-over.js'
 import type { Scheduler } from '../../runtime/scheduler.js';
 
 /** The drain timeout. It exceeds a new leader's quiet period plus a handover of each group. */
-const PATIENCE_MS = 10_000;
+const MAX_WAIT_MS = 10_000;
 /**
  * If no shard position moves for this long, the node leaves its groups without moving them, because another node is
  * down or resyncing for longer.
@@ -26,7 +26,7 @@ const PATIENCE_MS = 10_000;
 const STANDSTILL_MS = 3_000;
 
 interface Emptying {
-  readonly places: number;
+  readonly positions: number;
   /** The time since which no shard position has moved. */
   readonly sinceMs: number;
 }
@@ -78,7 +78,7 @@ export class NodeDrains {
   }
 
   /** Re-evaluates the pending drains after the map has changed or time has passed. */
-  look(): void {
+  check(): void {
     const waiting = this.waiting;
     this.waiting = waiting.filter((one) => !this.settle(one));
   }
@@ -109,12 +109,12 @@ export class NodeDrains {
     const { monitor, scheduler, map } = this.deps;
     const observed = monitor.observations(scheduler.nowMs());
     const plans = leaving.flatMap((id) => planEmptying(map(), observed, id) ?? []);
-    const places = plans.reduce((sum, plan) => sum + plan.places, 0);
-    const room = plans[0]?.room ?? 0;
-    if (room >= places) return;
+    const positions = plans.reduce((sum, plan) => sum + plan.positions, 0);
+    const capacity = plans[0]?.capacity ?? 0;
+    if (capacity >= positions) return;
     const why =
-      `${nodeId} holds ${places} shard positions, and under their --max-memory the other nodes have capacity ` +
-      `for ${room} more`;
+      `${nodeId} holds ${positions} shard positions, and under their --max-memory the other nodes have capacity ` +
+      `for ${capacity} more`;
     const ways =
       `add a node, raise the memory limits or delete keys first; or stop ${nodeId} before removing it, and the ` +
       'cluster tolerates one failure fewer';
@@ -123,9 +123,9 @@ export class NodeDrains {
 
   private untilOut(nodeId: NodeId, requested: NodeId): Promise<void> {
     return new Promise((resolve, reject) => {
-      const emptying = { places: 0, sinceMs: this.deps.scheduler.nowMs() };
+      const emptying = { positions: 0, sinceMs: this.deps.scheduler.nowMs() };
       this.waiting = [...this.waiting, { nodeId, requested, emptying, untilMs: Infinity, resolve, reject }];
-      this.look();
+      this.check();
       this.deps.onAsked();
     });
   }
@@ -142,14 +142,14 @@ export class NodeDrains {
     const { groups } = map();
     const held = groups.filter(({ holders }) => holders.includes(nodeId));
     const isMoving = groups.some(({ joining }) => joining.some(({ takes }) => takes !== undefined));
-    const hasMoved = isMoving || held.length !== emptying.places;
-    if (hasMoved) waiting.emptying = { places: held.length, sinceMs: nowMs };
+    const hasMoved = isMoving || held.length !== emptying.positions;
+    if (hasMoved) waiting.emptying = { positions: held.length, sinceMs: nowMs };
     // A move between other nodes also counts, because this node's positions move next.
     if (isMoving && monitor.mayBeUp(nodeId, nowMs)) return true;
     const stands = !hasMoved && nowMs - emptying.sinceMs >= STANDSTILL_MS;
     if (!stands && planEmptying(map(), monitor.observations(nowMs), nodeId) !== undefined) return true;
     waiting.emptying = undefined;
-    waiting.untilMs = nowMs + PATIENCE_MS;
+    waiting.untilMs = nowMs + MAX_WAIT_MS;
     monitor.beginRemoval(nodeId);
     return false;
   }
@@ -166,13 +166,13 @@ export class NodeDrains {
       .find((other) => other.nodeId === nodeId);
     if (member === undefined || !monitor.mayBeUp(nodeId, nowMs)) resolve();
     else if (isLeaveRefused(map(), observed, member)) {
-      const told = `removing ${requested} would leave too few nodes to serve; start or add another node first`;
-      reject(new DcacheError('NOT_ENOUGH_NODES', told));
+      const message = `removing ${requested} would leave too few nodes to serve; start or add another node first`;
+      reject(new DcacheError('NOT_ENOUGH_NODES', message));
     } else if (nowMs >= untilMs) {
-      const told =
-        `${nodeId} is still needed after ${PATIENCE_MS / 1000} s and remains a member; try again when \`dcache ` +
+      const message =
+        `${nodeId} is still needed after ${MAX_WAIT_MS / 1000} s and remains a member; try again when \`dcache ` +
         'cluster recover` reports that nothing is missing';
-      reject(new DcacheError('DEADLINE_EXCEEDED', told));
+      reject(new DcacheError('DEADLINE_EXCEEDED', message));
     } else return false;
     return true;
   }

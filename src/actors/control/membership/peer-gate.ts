@@ -81,7 +81,7 @@ export class PeerBook {
 
   constructor(founders: readonly Founder[], members: MemberTable) {
     this.members = members;
-    this.founders = sortedFounders(founders).map((founder, place) => ({ raftId: place + 1, ...founder }));
+    this.founders = sortedFounders(founders).map((founder, enrollment) => ({ raftId: enrollment + 1, ...founder }));
   }
 
   /** Records the identity presented by a peer of this cluster. Returns true if that changed the result of `peersOf`. */

@@ -54,8 +54,8 @@ export class CommitNotices {
 
   private release(): void {
     this.cancelTimer = undefined;
-    const news = [...this.held.values()];
+    const notices = [...this.held.values()];
     this.held.clear();
-    if (news.length > 0) this.send(news);
+    if (notices.length > 0) this.send(notices);
   }
 }

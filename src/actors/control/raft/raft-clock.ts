@@ -58,8 +58,8 @@ export class RaftClock {
   }
 
   private get together(): number {
-    const most = Math.max(1, Math.floor(LONGEST_MS / this.deps.tickMs));
-    return Math.min(most, this.deps.ticksUntilDue());
+    const max = Math.max(1, Math.floor(LONGEST_MS / this.deps.tickMs));
+    return Math.min(max, this.deps.ticksUntilDue());
   }
 
   private get nextMs(): number {

@@ -15,7 +15,7 @@ import type { Scheduler } from '../../runtime/scheduler.js';
 
 export const SPELL_MS = 10;
 /** Held entries of this size are worth a message of their own. */
-const MOST_HELD_BYTES = 64 * 1024;
+const MAX_HELD_BYTES = 64 * 1024;
 
 export interface SpareFollowersDeps {
   readonly scheduler: Scheduler;
@@ -118,7 +118,7 @@ function hold(held: Held, message: PeerMessage): boolean {
   if (message.type !== 'append') return false;
   held.bytes += payloadBytes(message.entries);
   const { append } = held;
-  if (held.bytes > MOST_HELD_BYTES || (append !== undefined && !follows(message, append))) return false;
+  if (held.bytes > MAX_HELD_BYTES || (append !== undefined && !follows(message, append))) return false;
   const { type, to, from, term, prevIndex, prevTerm } = append ?? message;
   const entries = append?.entries.concat(message.entries) ?? message.entries;
   held.append = { type, to, from, term, prevIndex, prevTerm, entries, commit: message.commit };

@@ -33,9 +33,9 @@ const WAITING_MS = 50;
 /** Primaries that have not quiesced within this time resume, and are not paused again for the same duration. */
 const LONGEST_REST_MS = 500;
 /** A flush that no acknowledgement waits for may take this many times as long before it is overdue. */
-const UNAWAITED_PATIENCE = 5;
+const UNAWAITED_TIMEOUT_FACTOR = 5;
 /** Writes wait for a handover until a flush has taken this many times its limit, and are refused from then on. */
-const REFUSING_PATIENCE = 4;
+const REFUSAL_TIMEOUT_FACTOR = 4;
 
 /** The disk dependencies that the I/O shell provides. */
 export interface DiskDeps {
@@ -51,10 +51,10 @@ export interface CheckpointsDeps extends DiskDeps {
   readonly scheduler: Scheduler;
   readonly logger: Logger;
   /** Returns the node's cluster and applied map index, or undefined until it knows its cluster. */
-  place(): { readonly clusterId: ClusterId; readonly mapIndex: number } | undefined;
+  enrollment(): { readonly clusterId: ClusterId; readonly mapIndex: number } | undefined;
   historyOf(group: number): ImageHistory;
   /** Returns whether all nodes support the messages that report flush progress. */
-  isTold(): boolean;
+  reportsFlushes(): boolean;
   /** Returns whether the cluster version allows `history` records. */
   recordsHistory(): boolean;
   /** Returns whether `persist` is the current setting, and not an old one from log replay. */
@@ -66,7 +66,7 @@ export interface CheckpointsDeps extends DiskDeps {
   /** Called when something has happened that the group may be waiting for. */
   onProgress(group: number): void;
   /** Called when the journal has recorded this incarnation, or the disk has failed or recovered. */
-  onNews(): void;
+  onReportDue(): void;
 }
 
 export class Checkpoints {
@@ -85,7 +85,7 @@ export class Checkpoints {
   private isWriting = false;
   /** No attempt is made before this time. */
   private retryAtMs = -Infinity;
-  private cancelLook: (() => void) | undefined;
+  private cancelCheck: (() => void) | undefined;
 
   constructor(deps: CheckpointsDeps) {
     this.deps = deps;
@@ -135,7 +135,7 @@ export class Checkpoints {
 
   /** The error for writes while the disk is stuck. */
   get refusal(): DcacheError | undefined {
-    const mayBeHandedOver = this.isHung && this.watchdog.waitedMs < REFUSING_PATIENCE * this.deps.rules.overdueMs;
+    const mayBeHandedOver = this.isHung && this.watchdog.waitedMs < REFUSAL_TIMEOUT_FACTOR * this.deps.rules.overdueMs;
     if (!this.isStuck || mayBeHandedOver) return undefined;
     const what = `${this.deps.self.nodeId} cannot write to its disk (${this.failure ?? ''}); the write was not applied`;
     return new DcacheError(
@@ -172,9 +172,9 @@ export class Checkpoints {
    */
   tryAdopt(image: GroupImage): boolean {
     const { journal } = this;
-    const place = this.deps.place();
-    if (journal === undefined || place === undefined || this.state === 'ending') return false;
-    this.of(image.group).adopt(journal, image, place.mapIndex);
+    const enrollment = this.deps.enrollment();
+    if (journal === undefined || enrollment === undefined || this.state === 'ending') return false;
+    this.of(image.group).adopt(journal, image, enrollment.mapIndex);
     return true;
   }
 
@@ -204,7 +204,7 @@ export class Checkpoints {
     const { deps, journal } = this;
     if (this.state === 'ending' || this.state === 'stopped' || deps.scheduler.nowMs() < this.retryAtMs) return;
     const persist = deps.persist();
-    const flushing = persist === 'always' || (persist === 'everysec' && deps.isTold()) ? persist : undefined;
+    const flushing = persist === 'always' || (persist === 'everysec' && deps.reportsFlushes()) ? persist : undefined;
     if (journal === undefined) {
       if (flushing === undefined) return;
       this.journal = this.newJournal(flushing, this.nextFile);
@@ -232,14 +232,14 @@ export class Checkpoints {
       if (deps.recordsHistory() && deps.replica(group.id)?.isInSync === true)
         group.recordHistory(deps.historyOf(group.id));
     }
-    const place = deps.isUpToDate() ? deps.place() : undefined;
-    if (place !== undefined) journal.forgetEarlierIncarnations(place.mapIndex);
+    const enrollment = deps.isUpToDate() ? deps.enrollment() : undefined;
+    if (enrollment !== undefined) journal.forgetEarlierIncarnations(enrollment.mapIndex);
     if (!this.isWriting && deps.scheduler.nowMs() >= this.retryAtMs) this.cutNext(journal, groups);
     journal.trim(Math.min(...groups.map(({ firstFile, next }) => firstFile ?? next?.file ?? Infinity)));
-    this.cancelLook?.();
+    this.cancelCheck?.();
     const isResting = groups.some(wantsRest);
     if (!isResting && groups.every(({ next }) => next?.state !== 'written')) return;
-    this.cancelLook = deps.scheduler.after(isResting ? RESTING_MS : WAITING_MS, () => this.step());
+    this.cancelCheck = deps.scheduler.after(isResting ? RESTING_MS : WAITING_MS, () => this.step());
   }
 
   /** Stops starting and finalizing images. */
@@ -247,7 +247,7 @@ export class Checkpoints {
     if (this.state !== 'open') this.journal?.stop();
     this.wasEnding ||= this.state === 'ending';
     this.state = 'stopped';
-    this.cancelLook?.();
+    this.cancelCheck?.();
   }
 
   /**
@@ -271,9 +271,9 @@ export class Checkpoints {
     const { self, m, disk, rules, scheduler } = this.deps;
     const onFlushed = (groups: ReadonlySet<number>): void => {
       this.watchdog.onCompleted();
-      const isNews = this.isContinued || (this.failure !== undefined && scheduler.nowMs() >= this.retryAtMs);
-      if (this.watchdog.state === 'probation') this.deps.onNews();
-      else if (isNews) this.onWorking();
+      const isSignificant = this.isContinued || (this.failure !== undefined && scheduler.nowMs() >= this.retryAtMs);
+      if (this.watchdog.state === 'probation') this.deps.onReportDue();
+      else if (isSignificant) this.onWorking();
       for (const group of groups) this.deps.onProgress(group);
     };
     const onFailure = (error: unknown): void => {
@@ -281,14 +281,14 @@ export class Checkpoints {
       this.onFailure(error);
       this.step();
     };
-    const isTold = (): boolean => this.deps.isTold();
-    const parts = { life: self.incarnation, m, disk, rules, scheduler, isTold, onFlushed, onFailure };
+    const reportsFlushes = (): boolean => this.deps.reportsFlushes();
+    const parts = { incarnation: self.incarnation, m, disk, rules, scheduler, reportsFlushes, onFlushed, onFailure };
     return new Journal(parts, flushing, firstFile, before);
   }
 
   private watchFlushes(journal: Journal): void {
     const { rules, scheduler } = this.deps;
-    const limitMs = rules.overdueMs * (journal.isWaitedFor ? 1 : UNAWAITED_PATIENCE);
+    const limitMs = rules.overdueMs * (journal.isWaitedFor ? 1 : UNAWAITED_TIMEOUT_FACTOR);
     if (this.watchdog.check(journal.outstanding, limitMs, scheduler.nowMs())) {
       this.onFailure(`a flush has not completed within ${Math.round(limitMs)} ms`);
     }
@@ -318,19 +318,19 @@ export class Checkpoints {
       this.onFailure(error);
       // The remaining files would be mistaken for everything that this incarnation has acknowledged.
       if (!journal.isWaitedFor) return onEnded();
-      if (this.state === 'ending') this.cancelLook = scheduler.after(rules.secondMs, () => this.endJournal(journal));
+      if (this.state === 'ending') this.cancelCheck = scheduler.after(rules.secondMs, () => this.endJournal(journal));
     });
   }
 
   private cutNext(journal: Journal, groups: readonly KeptGroup[]): void {
     const { deps } = this;
     const nowMs = deps.scheduler.nowMs();
-    const mostBytes = Math.max(deps.rules.leastJournalBytes, deps.heldBytes());
+    const maxBytes = Math.max(deps.rules.minJournalBytes, deps.heldBytes());
     const rank = (group: KeptGroup): number => (wantsRest(group) ? -1 : (group.firstFile ?? 0));
     for (const group of groups.toSorted((a, b) => rank(a) - rank(b))) {
       const { firstFile, head } = group;
       if (group.next !== undefined || head === undefined || nowMs < group.sparedUntilMs) continue;
-      const isDue = firstFile === undefined || journal.bytesFrom(firstFile) > mostBytes;
+      const isDue = firstFile === undefined || journal.bytesFrom(firstFile) > maxBytes;
       const holdings = isDue || group.isLacking ? deps.replica(group.id)?.liveHoldings() : undefined;
       const isOfUse = holdings !== undefined && (isDue || holdings === 'changing' || !isLacking(head, holdings));
       if (isOfUse && holdings === 'changing' && nowMs - (group.restsSinceMs ??= nowMs) < LONGEST_REST_MS) return;
@@ -346,13 +346,13 @@ export class Checkpoints {
   private cut(journal: Journal, group: KeptGroup, head: ImageHead, holdings: LiveHoldings): void {
     const { deps } = this;
     const { id } = group;
-    const name = { life: deps.self.incarnation, serial: ++this.cuts };
+    const name = { incarnation: deps.self.incarnation, serial: ++this.cuts };
     const indexes = holdings.partitions.flatMap(({ position, appliedIndex: index }) => {
       const log = deps.replica(id)?.state(position)?.log;
       if (log !== undefined && log.journal === undefined) group.attach(position, log);
       return log === undefined ? [] : [{ log, index }];
     });
-    const cut = cutImage({ ...head, ...deps.place(), history: deps.historyOf(id) }, name, holdings);
+    const cut = cutImage({ ...head, ...deps.enrollment(), history: deps.historyOf(id) }, name, holdings);
     const { file } = journal;
     const recorded = journal.mark({ type: 'cut', group: id, name });
     const next: NextImage = { cut, file, recorded, indexes, state: 'writing' };
@@ -410,21 +410,27 @@ export class Checkpoints {
     const reason = reasonOf(error);
     if (reason !== this.failure) this.deps.logger.error({ reason }, 'values cannot be written to the disk');
     this.failure = reason;
-    this.deps.onNews();
+    this.deps.onReportDue();
   }
 
   private onWorking(): void {
     if (this.failure !== undefined) this.deps.logger.info({}, 'the disk no longer blocks writes');
     this.failure = undefined;
     this.isContinued = false;
-    this.deps.onNews();
+    this.deps.onReportDue();
   }
 
   private headOf(group: Group): ImageHead | undefined {
     const { nodeId } = this.deps.self;
-    const place = this.deps.place();
+    const enrollment = this.deps.enrollment();
     return (
-      place && { ...place, nodeId, group: group.id, place: shardPositionOf(group, nodeId), logStarts: group.logStarts }
+      enrollment && {
+        ...enrollment,
+        nodeId,
+        group: group.id,
+        shardPosition: shardPositionOf(group, nodeId),
+        logStarts: group.logStarts,
+      }
     );
   }
 }

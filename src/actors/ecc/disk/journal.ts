@@ -42,14 +42,14 @@ const PAUSE_MS = 1;
 const QUICKEST_AGES_BY = 1.01;
 
 export interface JournalDeps {
-  readonly life: Incarnation;
+  readonly incarnation: Incarnation;
   /** The number of parity shards of the erasure code. */
   readonly m: number;
   readonly disk: ValueDisk;
   readonly rules: DiskRules;
   readonly scheduler: Scheduler;
   /** Returns whether all nodes support the messages that report flush progress. */
-  isTold(): boolean;
+  reportsFlushes(): boolean;
   /** Called when more of these groups' entries are flushed, or when they no longer wait for flushes. */
   onFlushed(groups: ReadonlySet<number>): void;
   /** Reports a disk failure. The journal keeps retrying until it is stopped. */
@@ -64,7 +64,7 @@ interface Flush extends OutstandingWrite {
   /** The value of `recorded` when the flush began. */
   readonly recorded: number;
   /** Whether the flush marks this incarnation as whole (I31); undefined if it does not change the mark. */
-  readonly saysWhole: boolean | undefined;
+  readonly marksWhole: boolean | undefined;
   readonly beganAtMs: number;
 }
 
@@ -79,7 +79,7 @@ export class Journal {
   private readonly deps: JournalDeps;
   private flushing: Flushing;
   /** Whether the disk marks this incarnation as whole (I31), or is about to. */
-  private maySayWhole: boolean;
+  private mayMarkWhole: boolean;
   private earlierIncarnations: readonly JournalIncarnation[];
   /** Maps before this index may name incarnations that have been forgotten. */
   private mapIndex: number;
@@ -109,21 +109,21 @@ export class Journal {
   constructor(deps: JournalDeps, flushing: Flushing, firstFile: number, before?: ReadJournal) {
     this.deps = deps;
     this.flushing = flushing;
-    this.maySayWhole = flushing === 'always';
-    this.earlierIncarnations = before?.lives ?? [];
+    this.mayMarkWhole = flushing === 'always';
+    this.earlierIncarnations = before?.incarnations ?? [];
     this.mapIndex = before?.mapIndex ?? 0;
     this.files = new Map(before?.files);
     this.newestFile = firstFile;
     this.beginFile(firstFile);
   }
 
-  get isTold(): boolean {
-    return this.deps.isTold();
+  get reportsFlushes(): boolean {
+    return this.deps.reportsFlushes();
   }
 
   /** Whether acknowledgements wait for flushes. This also holds when the disk cannot keep up with the writes. */
   get isWaitedFor(): boolean {
-    return this.maySayWhole || this.writer.length > this.deps.rules.mostUnflushedBytes;
+    return this.mayMarkWhole || this.writer.length > this.deps.rules.maxUnflushedBytes;
   }
 
   /** The number of the file that will hold the next record. */
@@ -153,7 +153,7 @@ export class Journal {
   flushAs(flushing: Flushing): void {
     if (flushing === this.flushing) return;
     this.flushing = flushing;
-    this.maySayWhole ||= flushing === 'always';
+    this.mayMarkWhole ||= flushing === 'always';
     this.owesIncarnations = true;
     this.flushSoon();
   }
@@ -265,7 +265,7 @@ export class Journal {
 
   private planFlush(): void {
     const { rules, scheduler } = this.deps;
-    if (this.maySayWhole || this.writer.length >= rules.frameBytes) return this.flushSoon();
+    if (this.mayMarkWhole || this.writer.length >= rules.frameBytes) return this.flushSoon();
     if (this.cancelTimer !== undefined || this.state === 'over') return;
     this.cancelTimer = scheduler.after(rules.secondMs, () => {
       this.cancelTimer = undefined;
@@ -309,16 +309,16 @@ export class Journal {
       const index = log.beginFlush();
       if (index > 0) writeRecord(writer, { type: 'durable', group: log.group, position: log.position, index });
     }
-    const saysWhole = this.owesIncarnations ? this.flushing === 'always' : undefined;
-    if (saysWhole !== undefined) {
-      const lives = [...this.earlierIncarnations, { incarnation: deps.life, isWhole: saysWhole }];
-      writeRecord(writer, { type: 'lives', mapIndex: this.mapIndex, lives });
+    const marksWhole = this.owesIncarnations ? this.flushing === 'always' : undefined;
+    if (marksWhole !== undefined) {
+      const incarnations = [...this.earlierIncarnations, { incarnation: deps.incarnation, isWhole: marksWhole }];
+      writeRecord(writer, { type: 'incarnations', mapIndex: this.mapIndex, incarnations });
       this.owesIncarnations = false;
     }
     const offset = this.files.get(file) ?? 0;
     const frame = finishFrame(writer, file, offset);
     const beganAtMs = deps.scheduler.nowMs();
-    const flush = { file, offset, frame, bytes: frame.length, logs, recorded: this.recorded, saysWhole, beganAtMs };
+    const flush = { file, offset, frame, bytes: frame.length, logs, recorded: this.recorded, marksWhole, beganAtMs };
     this.writer = new ByteWriter(Math.min(frame.length + FRAME_HEAD_BYTES, deps.rules.frameBytes));
     this.writer.skip(FRAME_HEAD_BYTES);
     this.files.set(file, offset + frame.length);
@@ -343,18 +343,18 @@ export class Journal {
     );
   }
 
-  private onFlushed({ logs, recorded, saysWhole, beganAtMs }: Flush): void {
+  private onFlushed({ logs, recorded, marksWhole, beganAtMs }: Flush): void {
     if (this.state === 'over') return;
     this.inProgress = undefined;
     this.hasFailed = false;
     this.flushed = recorded;
-    if (saysWhole !== undefined) this.promised = saysWhole ? 'always' : 'everysec';
-    if (saysWhole === false && this.flushing === 'everysec' && !this.owesIncarnations) this.maySayWhole = false;
+    if (marksWhole !== undefined) this.promised = marksWhole ? 'always' : 'everysec';
+    if (marksWhole === false && this.flushing === 'everysec' && !this.owesIncarnations) this.mayMarkWhole = false;
     for (const log of logs) log.endFlush();
     const groups = new Set((this.isWaitedFor ? logs : [...logs, ...this.touched]).map(({ group }) => group));
     const tookMs = this.deps.scheduler.nowMs() - beganAtMs;
     this.quickestMs = Math.min(tookMs, this.quickestMs * QUICKEST_AGES_BY);
-    if (this.maySayWhole && logs.length >= MANY_LOGS && tookMs > this.quickestMs + LATE_MS) this.pause();
+    if (this.mayMarkWhole && logs.length >= MANY_LOGS && tookMs > this.quickestMs + LATE_MS) this.pause();
     if (this.isDue) this.flushBehindGroups();
     else if (this.touched.size > 0) this.planFlush();
     this.deps.onFlushed(groups);
@@ -391,8 +391,8 @@ class JournaledLog implements LogJournal {
     return this.journal.isWaitedFor;
   }
 
-  get isTold(): boolean {
-    return this.journal.isTold;
+  get reportsFlushes(): boolean {
+    return this.journal.reportsFlushes;
   }
 
   onEntry(entry: LogEntry): void {

@@ -32,11 +32,11 @@ export interface DiskRules {
   /** This many buffered bytes are flushed without waiting for `secondMs`. */
   readonly frameBytes: number;
   /** With more unflushed bytes than this, acknowledgements wait as with `always`. */
-  readonly mostUnflushedBytes: number;
+  readonly maxUnflushedBytes: number;
   /** The size at which a new journal file is started. */
   readonly fileBytes: number;
   /** New images are taken when the journal exceeds both this size and the size of the node's data. */
-  readonly leastJournalBytes: number;
+  readonly minJournalBytes: number;
   /** The retry delay after a disk failure. */
   readonly retryMs: number;
   /** Each file of the journal may be this much longer than its frames. */
@@ -50,9 +50,9 @@ const MIB = 1024 * 1024;
 export const DISK_RULES: DiskRules = {
   secondMs: 1_000,
   frameBytes: MIB,
-  mostUnflushedBytes: 32 * MIB,
+  maxUnflushedBytes: 32 * MIB,
   fileBytes: 16 * MIB,
-  leastJournalBytes: 64 * MIB,
+  minJournalBytes: 64 * MIB,
   retryMs: 10_000,
   preallocatedBytes: MIB,
   overdueMs: overdueFlushMs(DEFAULT_ECC_TIMINGS),

@@ -9,10 +9,10 @@
 import { DcacheError } from '../../../base/errors.js';
 import type { KeyWrite } from '../../../store/requests.js';
 import { costOfWrite, type WriteCost } from '../../../store/write-cost.js';
-import type { LedPartition } from '../replica.js';
+import type { PrimaryPartition } from '../replica.js';
 
 /** How long a member's memory report counts as fresh. */
-const NEWS_MS = 50;
+const REPORT_AGE_MS = 50;
 /**
  * If memory was recently being reclaimed, a write waits this long even though a member reports that it is full.
  * Cleaning on other nodes, for example after deletes, also frees parity on that member.
@@ -24,18 +24,18 @@ const SETTLING_MS = 400;
  */
 const EVICTION_LAG_MS = 500;
 /** The longest that a write waits for memory, even if more is being freed, since other writes take it. */
-const PATIENCE_MS = 3_000;
+const MAX_WAIT_MS = 3_000;
 /**
  * The rate at which a busy cluster frees memory. It extends the wait of a large value, so that much is not evicted in
  * vain.
  */
-const FREED_BYTES_A_MS = 2 * 1024;
+const FREED_BYTES_PER_MS = 2 * 1024;
 /** The largest fraction of its timeout that a write waits, so that the sender still learns the reason. */
-const PATIENCE_SHARE = 0.7;
+const MAX_WAIT_SHARE = 0.7;
 const EVER_MS = Number.MIN_SAFE_INTEGER;
 
 export interface AdmissionDeps {
-  readonly primary: LedPartition;
+  readonly primary: PrimaryPartition;
   /** Returns the largest cost that this node can ever admit for one write. */
   readonly largestWriteBytes: () => number;
   /** Called when a write is refused. */
@@ -88,7 +88,7 @@ export class Admission {
     memory.ask(bytes, nowMs);
     this.deps.onWaiting();
     if (this.isFull(cost, sinceMs, askedAtMs, nowMs)) return this.refuse(bytes, 'and no memory can be reclaimed');
-    if (this.isImpatient(bytes, sinceMs, timeoutMs, nowMs))
+    if (this.hasWaitedTooLong(bytes, sinceMs, timeoutMs, nowMs))
       return this.refuse(bytes, 'and not enough memory was reclaimed in time');
     return cost;
   }
@@ -102,7 +102,9 @@ export class Admission {
     if (this.hasSpaceFor(cost, nowMs - askedAtMs)) return false;
     this.deps.primary.memory.ask(cost.bytes, nowMs);
     this.deps.onWaiting();
-    return !this.isFull(cost, sinceMs, askedAtMs, nowMs) && !this.isImpatient(cost.bytes, sinceMs, timeoutMs, nowMs);
+    return (
+      !this.isFull(cost, sinceMs, askedAtMs, nowMs) && !this.hasWaitedTooLong(cost.bytes, sinceMs, timeoutMs, nowMs)
+    );
   }
 
   /** Records how much a write that may use the reserve has changed the partition's live bytes. */
@@ -135,15 +137,15 @@ export class Admission {
     // A write that does not grow lacks only a larger grant, which a full member still gives when it is asked. Reports
     // from before the write, however fresh, say nothing about that.
     const isSettled = nowMs - (grows ? Math.min(this.hopefulAtMs, sinceMs) : askedAtMs) >= SETTLING_MS;
-    return isSettled && memory.isKnownSince(nowMs - NEWS_MS);
+    return isSettled && memory.isKnownSince(nowMs - REPORT_AGE_MS);
   }
 
-  private isImpatient(bytes: number, sinceMs: number, timeoutMs: number, nowMs: number): boolean {
-    const patienceMs = Math.min(PATIENCE_MS + bytes / FREED_BYTES_A_MS, timeoutMs * PATIENCE_SHARE);
-    return nowMs - sinceMs >= patienceMs && this.deps.primary.memory.isKnownSince(EVER_MS);
+  private hasWaitedTooLong(bytes: number, sinceMs: number, timeoutMs: number, nowMs: number): boolean {
+    const maxWaitMs = Math.min(MAX_WAIT_MS + bytes / FREED_BYTES_PER_MS, timeoutMs * MAX_WAIT_SHARE);
+    return nowMs - sinceMs >= maxWaitMs && this.deps.primary.memory.isKnownSince(EVER_MS);
   }
 
-  private refuse(bytes: number, why: string, other = this.wayOut): DcacheError {
+  private refuse(bytes: number, why: string, other = this.remedy): DcacheError {
     this.deps.onRefused();
     return new DcacheError(
       'STORE_FULL',
@@ -152,7 +154,7 @@ export class Admission {
     );
   }
 
-  private get wayOut(): string {
+  private get remedy(): string {
     const { policy } = this.deps.primary.store.cap;
     return policy === 'noeviction' ? 'delete keys, or choose an eviction policy' : 'delete keys';
   }

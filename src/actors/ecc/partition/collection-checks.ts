@@ -6,16 +6,16 @@
 import { ROOT_BUCKET } from '../../../store/hashes/bucket-tables.js';
 import { RECORD_HASH_HEAD } from '../../../store/segments/record.js';
 import type { PendingRequest } from '../../data/pending-request.js';
-import type { LedPartition } from '../replica.js';
+import type { PrimaryPartition } from '../replica.js';
 import type { KeyedRequest } from './decisions.js';
 
 /** The buckets checked per event-loop iteration, which takes a few milliseconds. */
-const BUCKETS_A_TURN = 2_000;
+const BUCKETS_PER_ITERATION = 2_000;
 
 /**
  * The state of a check:
  * - `none`: the request needs no check, or must do without one;
- * - `under way`: the request will be attempted again;
+ * - `in progress`: the request will be attempted again;
  * - `sound`: the locally held part of the collection is intact;
  * - `whole`: it is intact and entirely local.
  */
@@ -31,11 +31,11 @@ interface Progress {
 }
 
 export class CollectionChecks {
-  private readonly primary: LedPartition;
+  private readonly primary: PrimaryPartition;
   private readonly attemptLater: (pending: PendingRequest) => void;
   private readonly progress = new WeakMap<PendingRequest, Progress>();
 
-  constructor(primary: LedPartition, attemptLater: (pending: PendingRequest) => void) {
+  constructor(primary: PrimaryPartition, attemptLater: (pending: PendingRequest) => void) {
     this.primary = primary;
     this.attemptLater = attemptLater;
   }
@@ -52,12 +52,12 @@ export class CollectionChecks {
     const hash = hashes.found(key);
     // The tables grow independently, so they are checked side by side. The root bucket precedes the page table.
     const rows = Math.max(hash.buckets, 1 + hash.pageBuckets);
-    if (hash.head === undefined || rows <= BUCKETS_A_TURN) return 'none';
+    if (hash.head === undefined || rows <= BUCKETS_PER_ITERATION) return 'none';
     const { run } = hash.head;
     const known = this.progress.get(pending);
     const progress = known?.run === run ? known : { run, losses, next: 0, isWhole: true };
     if (progress.next >= rows) return progress.isWhole && progress.losses === losses ? 'whole' : 'sound';
-    const end = Math.min(rows, progress.next + BUCKETS_A_TURN);
+    const end = Math.min(rows, progress.next + BUCKETS_PER_ITERATION);
     for (; progress.next < end; progress.next++) {
       if (!hash.isReadable(progress.next)) progress.isWhole = false;
       if (!hash.isReadable(ROOT_BUCKET + progress.next)) progress.isWhole = false;

@@ -16,13 +16,13 @@ import type {
 } from '../../../store/requests.js';
 import { recordsNeeded } from '../../../store/records-needed.js';
 import type { FragmentRun } from '../../../store/segments/values.js';
-import type { LedPartition } from '../replica.js';
+import type { PrimaryPartition } from '../replica.js';
 
 /** Requests that name a key. */
 export type KeyedRequest = Exclude<ReadRequest | WriteRequest, { type: 'scan' | 'count' | 'flush' }>;
 
 export class Decisions {
-  private readonly primary: LedPartition;
+  private readonly primary: PrimaryPartition;
   readonly misses: NotedMisses;
   private readonly decisions: KvDecisions;
   private readonly timeMs: (() => number) | undefined;
@@ -31,7 +31,7 @@ export class Decisions {
    * @param epoch The epoch in which the primary took over.
    * @param timeMs Returns the log time.
    */
-  constructor(primary: LedPartition, epoch: number, timeMs?: () => number) {
+  constructor(primary: PrimaryPartition, epoch: number, timeMs?: () => number) {
     this.timeMs = timeMs;
     this.primary = primary;
     this.misses = new NotedMisses(epoch);
@@ -97,9 +97,9 @@ export class Decisions {
    * Advances the store's clock to `nowMs`, and removes what the request refers to if it has expired or is lost. This is
    * a change like any write.
    */
-  removeIfOver(request: KeyRequest, nowMs: number): void {
+  removeIfExpired(request: KeyRequest, nowMs: number): void {
     this.primary.store.tick(nowMs, 0);
-    this.decisions.dropOver(request);
+    this.decisions.dropExpiredKeysOf(request);
   }
 
   /** Forgets the noted misses, because all keys are about to be removed. */

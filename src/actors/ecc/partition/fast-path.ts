@@ -12,7 +12,7 @@ import { type FastRequest, KeyNeeded, type LoneResult, type ScriptedTransaction 
 import type { PartitionServiceDeps } from './partition-deps.js';
 
 /** A larger reply takes the slow path, which accounts for its memory. */
-const MOST_BYTES = 64 * 1024;
+const MAX_BYTES = 64 * 1024;
 
 const NO_REPLIES: readonly KeyReply[] = [];
 
@@ -50,7 +50,7 @@ export class FastPath {
     for (const name of hash.names) {
       const value = reader.field(name);
       bytes += value?.length ?? 0;
-      if (value === undefined || bytes > MOST_BYTES) return undefined;
+      if (value === undefined || bytes > MAX_BYTES) return undefined;
       values.push(value ?? undefined);
     }
     return { type: 'get', value: encodeValues(values), version };

@@ -18,10 +18,10 @@ import type { FragmentRun } from '../../../store/segments/values.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { PieceSizes } from '../../data/piece-sizes.js';
 import type { Scheduler } from '../../runtime/scheduler.js';
-import type { LedPartition } from '../replica.js';
+import type { PrimaryPartition } from '../replica.js';
 
 export interface LargeWritesDeps {
-  readonly primary: Pick<LedPartition, 'store'>;
+  readonly primary: Pick<PrimaryPartition, 'store'>;
   readonly decisions: { finish(request: ValueWrite, run: FragmentRun): WriteReply };
   readonly scheduler: Scheduler;
   readonly sizes: PieceSizes;
@@ -29,7 +29,7 @@ export interface LargeWritesDeps {
   /** See PartitionService.change. */
   change<Result>(work: () => Result): { readonly result: Result };
   /** Resumes the request, which may then wait for the partition to serve. */
-  goOn(pending: PendingRequest): void;
+  resume(pending: PendingRequest): void;
 }
 
 type SetRequest = Extract<KeyWrite, { readonly type: 'set' }>;
@@ -158,11 +158,11 @@ export class LargeWrites {
    * Writes the next piece and resumes the request in a later event-loop iteration, or fails it. The partition must be
    * serving and accepting writes.
    */
-  goOn(pending: PendingRequest, { value }: SetRequest): void {
+  resume(pending: PendingRequest, { value }: SetRequest): void {
     const { deps } = this;
     try {
       deps.change(() => this.addPiece(pending, value));
-      deps.scheduler.nextIteration(() => deps.goOn(pending));
+      deps.scheduler.nextIteration(() => deps.resume(pending));
     } catch (error) {
       if (!(error instanceof DcacheError)) throw error;
       this.drop(pending);

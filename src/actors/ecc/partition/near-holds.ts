@@ -72,7 +72,7 @@ export class NearHolds implements KeptCopies {
   constructor(deps: NearHoldsDeps) {
     this.deps = deps;
     this.partition = deps.partition;
-    this.recalls = new PendingInvalidations(() => this.goOnSoon());
+    this.recalls = new PendingInvalidations(() => this.resumeSoon());
   }
 
   /** Whether no holder may serve a copy and no invalidation is pending. */
@@ -179,7 +179,7 @@ export class NearHolds implements KeptCopies {
     else this.byTag.delete(tag);
   }
 
-  private goOnSoon(): void {
+  private resumeSoon(): void {
     if (this.isProgressDue) return;
     this.isProgressDue = true;
     this.deps.scheduler.soon(() => {
@@ -203,15 +203,15 @@ const PAIR_BYTES = 128;
 /** @param maxBytes The memory limit. The table takes at most a sixteenth of it in addition. */
 export function nearRules(driftPercent: number, memory: { readonly maxBytes: number }): NearRules {
   // The memory limit may change while pairs are held.
-  const mostPairs = (): number => Math.min(LIMITS.maxHeldPairs, Math.floor(memory.maxBytes / 16 / PAIR_BYTES));
+  const maxPairs = (): number => Math.min(LIMITS.maxHeldPairs, Math.floor(memory.maxBytes / 16 / PAIR_BYTES));
   let pairs = 0;
   return {
     drift: 1 + driftPercent / 100,
     get pairsLeft() {
-      return mostPairs() - pairs;
+      return maxPairs() - pairs;
     },
     set pairsLeft(left) {
-      pairs = mostPairs() - left;
+      pairs = maxPairs() - left;
     },
   };
 }

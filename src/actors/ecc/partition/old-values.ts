@@ -6,11 +6,11 @@
  */
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { PieceSizes } from '../../data/piece-sizes.js';
-import type { LedPartition } from '../replica.js';
+import type { PrimaryPartition } from '../replica.js';
 import type { KeyedRequest } from './decisions.js';
 
 /** The number of pieces copied per event-loop iteration. */
-const PIECES_A_TURN = 16;
+const PIECES_PER_ITERATION = 16;
 
 interface Copy {
   readonly version: number;
@@ -19,12 +19,12 @@ interface Copy {
 }
 
 export class OldValues {
-  private readonly primary: LedPartition;
+  private readonly primary: PrimaryPartition;
   private readonly sizes: PieceSizes;
   private readonly attemptLater: (pending: PendingRequest) => void;
   private readonly copies = new WeakMap<PendingRequest, Copy>();
 
-  constructor(primary: LedPartition, sizes: PieceSizes, attemptLater: (pending: PendingRequest) => void) {
+  constructor(primary: PrimaryPartition, sizes: PieceSizes, attemptLater: (pending: PendingRequest) => void) {
     this.primary = primary;
     this.sizes = sizes;
     this.attemptLater = attemptLater;
@@ -32,7 +32,7 @@ export class OldValues {
 
   /**
    * Continues copying a value whose records are local. Returns the key's current value once the copy is complete,
-   * `under way` if the request will be attempted again, and undefined if it needs no copy or must do without one.
+   * `in progress` if the request will be attempted again, and undefined if it needs no copy or must do without one.
    */
   of(pending: PendingRequest, request: KeyedRequest, nowMs: number): Uint8Array | 'in progress' | undefined {
     const wantsOld = request.type === 'expire' ? request.returnValue : 'returnOld' in request && request.returnOld;
@@ -45,7 +45,7 @@ export class OldValues {
     if (copy.version !== version) return undefined;
     const { bytes, copiedBytes: from } = copy;
     if (from === valueBytes) return bytes;
-    copy.copiedBytes = Math.min(valueBytes, from + PIECES_A_TURN * this.sizes.pieceBytes);
+    copy.copiedBytes = Math.min(valueBytes, from + PIECES_PER_ITERATION * this.sizes.pieceBytes);
     store.entry.part(from, copy.copiedBytes, bytes.subarray(from, copy.copiedBytes));
     this.copies.set(pending, copy);
     this.attemptLater(pending);

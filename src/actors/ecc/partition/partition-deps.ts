@@ -17,7 +17,7 @@ import type { Slices } from '../../runtime/slices.js';
 import type { NearHolds } from './near-holds.js';
 import type { Rebuilder } from '../ports.js';
 import type { ReadConfirmation } from '../read-confirmation.js';
-import type { LedPartition } from '../replica.js';
+import type { PrimaryPartition } from '../replica.js';
 import type { TransactionDeps } from '../transactions/transaction-deps.js';
 import type { Decisions } from './decisions.js';
 import type { PartitionClock } from '../../../store/log/log-clock.js';
@@ -25,7 +25,7 @@ import type { RequestRecords } from './request-records.js';
 
 export interface PartitionServiceDeps {
   readonly position: number;
-  readonly primary: LedPartition;
+  readonly primary: PrimaryPartition;
   readonly decisions: Decisions;
   readonly transactions: TransactionDeps;
   /** Compresses a write's values before they are stored. */
@@ -57,7 +57,7 @@ export interface PartitionServiceDeps {
   /** Called when a write is refused for lack of memory. */
   onRefused(): void;
   /** Returns whether `shortage`, `diskTrouble` or `replicaRefusal` may report a problem. */
-  isHindered(): boolean;
+  isImpaired(): boolean;
   /** Returns the error for requests that cannot execute now, if waiting is futile. */
   shortage(): DcacheError | undefined;
   /** Returns the error for writes while only reads can be served. */
@@ -80,8 +80,8 @@ export interface Serving {
   readonly isDraining: boolean;
   /** Whether a backup is being cut, for which even a flush in progress waits. */
   readonly isPaused: boolean;
-  readonly news: KeyEventBuffer;
-  /** Like `LedPartition.change`, but also notifies subscribers and schedules replication. */
+  readonly keyEvents: KeyEventBuffer;
+  /** Like `PrimaryPartition.change`, but also notifies subscribers and schedules replication. */
   change<Result>(work: () => Result, isOneStep?: boolean): { readonly result: Result; readonly index: number };
   /**
    * @param index The log index that must be committed before the reply is sent.

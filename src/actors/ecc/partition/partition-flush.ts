@@ -7,7 +7,7 @@ import { FIRST_TAG } from '../../../store/index/hash-index.js';
 import { removeKeys } from '../../../store/remove-keys.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { PartitionServiceDeps, Serving } from './partition-deps.js';
-import type { LedPartition } from '../replica.js';
+import type { PrimaryPartition } from '../replica.js';
 import type { PartitionLocks } from '../transactions/partition-locks.js';
 
 /**
@@ -49,7 +49,7 @@ export class PartitionFlush {
       return this.flushFrom(pending, FIRST_TAG, 0, 0);
     decisions.forgetMisses();
     const { removed, index } = primary.endAllKeys();
-    this.service.news.onAllChanged();
+    this.service.keyEvents.onAllChanged();
     this.deps.onChanged();
     pending.mayHaveApplied = true;
     this.service.respond(pending, { type: 'flush', removed }, index, true);
@@ -63,9 +63,10 @@ export class PartitionFlush {
     const { primary, decisions, clock, slices } = this.deps;
     if (pending.settled) return;
     if (this.service.hasEnded) return this.service.giveUp(pending);
-    const goOn = (tag: number, total: number, last: number) => (): void => this.flushFrom(pending, tag, total, last);
+    const nextStep = (tag: number, total: number, last: number) => (): void =>
+      this.flushFrom(pending, tag, total, last);
     const isHeldUp = primary.isFull || this.service.isPaused || (this.service.isDraining && !pending.mayHaveApplied);
-    if (!primary.serving || isHeldUp) return this.service.wait(pending, goOn(fromTag, removed, index));
+    if (!primary.serving || isHeldUp) return this.service.wait(pending, nextStep(fromTag, removed, index));
     const { store } = primary;
     decisions.forgetMisses();
     const { result, index: last } = this.service.change(() => {
@@ -90,7 +91,7 @@ export class PartitionFlush {
     }
     const { records } = this.service;
     if (nextTag !== fromTag) records.release(pending);
-    const resume = goOn(nextTag, total, lastIndex);
+    const resume = nextStep(nextTag, total, lastIndex);
     if (!records.tryReadAhead(pending, { part: 'record', locations: missing, required }, resume)) slices.add(resume);
   }
 }
@@ -101,7 +102,7 @@ function databaseIn({ request }: PendingRequest): number {
 }
 
 /** Returns whether a flush leaves some keys in place. */
-function othersStay({ store }: LedPartition, pending: PendingRequest): boolean {
+function othersStay({ store }: PrimaryPartition, pending: PendingRequest): boolean {
   const database = databaseIn(pending);
   return database !== ALL_DATABASES && (database > 0 || store.values.marked.length > 0);
 }

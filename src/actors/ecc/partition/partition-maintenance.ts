@@ -4,7 +4,7 @@
  * go through that service.
  */
 import type { Scheduler } from '../../runtime/scheduler.js';
-import type { LedPartition } from '../replica.js';
+import type { PrimaryPartition } from '../replica.js';
 import { errorFields, type Logger } from '../../../base/log.js';
 import { repacked, type Repacking, storeRepacked } from '../../../store/segments/repacking.js';
 import {
@@ -26,7 +26,7 @@ const REPACKING_BYTES = 512 * 1024;
 /** How long cleaning waits for a reply from the members that it has asked for memory. */
 const ASKED_MS = 50;
 /** The interval at which members that are short of memory are polled while nothing is written. */
-const STANDING_NEWS_MS = 100;
+const IDLE_REPORT_AGE_MS = 100;
 /** The pause after a search for something to clean has found nothing, since it visits every segment. */
 const SEARCH_PAUSE_MS = 50;
 const FOR_MEMBERS: ReliefTerms = { isLastResort: true, isForMembers: true };
@@ -170,7 +170,7 @@ export class PartitionMaintenance {
     if (!this.mayChange || memory.isReleasing) return;
     const nowMs = scheduler.nowMs();
     const isKnown = memory.areNeedsKnownSince(this.helpedAtMs);
-    if (memory.isCalledOn && isKnown) {
+    if (memory.isAskedToReclaim && isKnown) {
       const { result } = this.deps.change(() => primary.store.relieve(clock.timeMs(), budgetBytes, FOR_MEMBERS));
       // With `lru`, an acting primary may have to wait until the other primaries leave the stripes that it shares.
       const { cap, partition } = primary.store;
@@ -179,8 +179,8 @@ export class PartitionMaintenance {
       if (memory.isReleasing) this.helpedAtMs = nowMs;
     }
     // An idle partition would otherwise never learn of a member's shortage.
-    const isOld = !memory.areNeedsKnownSince(nowMs - STANDING_NEWS_MS);
-    if ((memory.isCalledOn || isOld) && memory.ask(memory.deniedBytes, nowMs)) this.deps.onChanged();
+    const isOld = !memory.areNeedsKnownSince(nowMs - IDLE_REPORT_AGE_MS);
+    if ((memory.isAskedToReclaim || isOld) && memory.ask(memory.deniedBytes, nowMs)) this.deps.onChanged();
   }
 }
 
@@ -198,14 +198,14 @@ const BUDGET_BYTES = 256 * 1024;
  * log.
  */
 class ShrinkAtRest {
-  private readonly primary: LedPartition;
+  private readonly primary: PrimaryPartition;
   private readonly scheduler: Scheduler;
   private lastIndex = -1;
   private polledAtMs = Infinity;
   /** The time since which the partition has been idle, or Infinity if there is nothing to gain until it changes. */
   private restsSinceMs = Infinity;
 
-  constructor(primary: LedPartition, scheduler: Scheduler) {
+  constructor(primary: PrimaryPartition, scheduler: Scheduler) {
     this.primary = primary;
     this.scheduler = scheduler;
   }
@@ -250,7 +250,7 @@ const AGAIN_MS = 1_000;
 
 interface RemoteMaintenanceDeps {
   readonly position: number;
-  readonly primary: LedPartition;
+  readonly primary: PrimaryPartition;
   readonly rebuilder: SegmentRebuilder;
   readonly scheduler: Scheduler;
   readonly logger: Logger;
@@ -347,7 +347,7 @@ class UpkeepElsewhere {
     this.deps.primary.store.tick(this.deps.clock.timeMs(), SEGMENT_WORK_BYTES);
   }
 
-  private fetch(number: number, work: () => void, goOn: () => void = () => undefined, name?: string): void {
+  private fetch(number: number, work: () => void, resume: () => void = () => undefined, name?: string): void {
     const { rebuilder, position, logger } = this.deps;
     this.isFetching = true;
     rebuilder.rebuild(position, [number]).then(
@@ -356,7 +356,7 @@ class UpkeepElsewhere {
         if (!this.deps.mayChange()) return;
         if (this.deps.change(work).index > 0) this.fruitless.clear();
         else this.onFruitless(name);
-        goOn();
+        resume();
       },
       (error: unknown) => {
         this.isFetching = false;

@@ -28,7 +28,7 @@ import type { KeyedRequest } from './decisions.js';
 import type { PartitionServiceDeps, Serving } from './partition-deps.js';
 
 /** The steps that scripts share with other requests (slow-path.ts). */
-interface Way {
+interface SharedSteps {
   readonly locks: PartitionLocks;
   readonly reservations: ReservationWaits;
   attempt(pending: PendingRequest): void;
@@ -56,17 +56,17 @@ const SMALL_EDIT_BYTES = 64 * 1024;
 export class PartitionScripts {
   private readonly deps: PartitionServiceDeps;
   private readonly service: Serving;
-  private readonly way: Way;
+  private readonly steps: SharedSteps;
   private readonly coordinator: Coordinator;
   private readonly long: LongScripts;
   /** The keys that each script needed but that were not available locally. */
   private readonly keysNeeded = new WeakMap<PendingRequest, readonly KeyRequest[]>();
 
-  constructor(deps: PartitionServiceDeps, service: Serving, way: Way, coordinator: Coordinator) {
+  constructor(deps: PartitionServiceDeps, service: Serving, steps: SharedSteps, coordinator: Coordinator) {
     this.coordinator = coordinator;
     this.deps = deps;
     this.service = service;
-    this.way = way;
+    this.steps = steps;
     this.long = new LongScripts(deps.scheduler, () => service.onProgress());
   }
 
@@ -117,20 +117,20 @@ export class PartitionScripts {
     const exists = misses > 0 && store.lookUp(part.key, store.clockMs) === 'hit';
     const readsMuch = exists && misses ** 2 * RESTART_BYTES >= store.entry.valueBytes;
     this.keysNeeded.set(pending, [...before, part, ...(readsMuch ? [asWhole(part.key)] : [])]);
-    this.way.attempt(pending);
+    this.steps.attempt(pending);
   }
 
   run(pending: PendingRequest, request: ScriptedTransaction, nowMs: number): void {
     const { decisions, scripts } = this.deps;
     if (scripts === undefined) return pending.failed(noScripts());
-    if (this.long.holdsUp(request)) return this.way.waitToAttempt(pending);
+    if (this.long.holdsUp(request)) return this.steps.waitToAttempt(pending);
     const lost = (this.keysNeeded.get(pending) ?? []).filter((part) => decisions.isAboutLost(part));
-    if (lost.length > 0) this.service.change(() => lost.forEach((part) => decisions.removeIfOver(part, nowMs)));
+    if (lost.length > 0) this.service.change(() => lost.forEach((part) => decisions.removeIfExpired(part, nowMs)));
     const slot = slotOf(request.key);
     const isHere: BuiltKeys = (key, isCluster) =>
       (!isCluster && this.deps.features().crossPartition) || slotOf(key) === slot;
     const read: ReadKey = (part) => {
-      if (!this.isOwn(part.key) || this.way.locks.blocks(part.key, request.script.readsOnly))
+      if (!this.isOwn(part.key) || this.steps.locks.blocks(part.key, request.script.readsOnly))
         throw new KeyNeeded(part.key);
       if (decisions.recordsNeeded(part).length > 0 || decisions.isAboutLost(part)) throw new KeyNeeded(part.key, part);
       return decisions.read(part, nowMs);
@@ -149,13 +149,13 @@ export class PartitionScripts {
         answer = scripts.run(request.script, request.requests, waitedMsOf(pending, this.deps.scheduler));
       }
     } catch (error) {
-      if (error instanceof KeyReserved) return this.way.reservations.park(pending, error.key);
+      if (error instanceof KeyReserved) return this.steps.reservations.park(pending, error.key);
       if (!(error instanceof KeyNeeded)) throw error;
       return this.isOwn(error.key)
         ? this.fetchPart(pending, error.part)
         : this.coordinator.submit(pending, request, error.key);
     }
-    if (answer === undefined) return this.way.waitToAttempt(pending);
+    if (answer === undefined) return this.steps.waitToAttempt(pending);
     const { encodedReply, events = [], isStopped, mayUseReserve } = answer;
     const done: KvReply = { type: 'transaction', replies: [], encodedReply };
     if (isStopped) return pending.done(done);
@@ -177,7 +177,7 @@ export class PartitionScripts {
    */
   private executeScript(pending: PendingRequest, write: ScriptedWrite, done: KvReply, nowMs: number): void {
     const { primary, decisions, scheduler } = this.deps;
-    if (!this.way.admits(pending, write, nowMs)) return;
+    if (!this.steps.admits(pending, write, nowMs)) return;
     const { table } = primary.store.partition;
     const liveBytesBefore = table.liveBytes;
     const { result, index } = this.service.change((): KvReply => {
@@ -187,18 +187,19 @@ export class PartitionScripts {
       const reply = decisions.write(only);
       return reply.type === 'change-hash' ? { type: 'transaction', replies: [reply] } : reply;
     }, true);
-    if (write.mayUseReserve === true) this.way.onConsumerWrite(table.liveBytes - liveBytesBefore);
+    if (write.mayUseReserve === true) this.steps.onConsumerWrite(table.liveBytes - liveBytesBefore);
     if (result.type === 'transaction' && result.replies === null) {
       // One of its keys was evicted or has expired.
-      return scheduler.nextIteration(() => this.way.attempt(pending));
+      return scheduler.nextIteration(() => this.steps.attempt(pending));
     }
     if (index > 0) pending.mayHaveApplied = true;
     // A time-sliced script does not list all the keys that it has read.
     if (isLongScript(pending.request)) this.deps.holds?.recalls.spreadToAll();
-    this.way.noteWrite(write, result, nowMs);
+    this.steps.noteWrite(write, result, nowMs);
     const answer = result.type === 'transaction' ? done : result;
-    const lookedAt = index > 0 ? index : isLongScript(pending.request) ? primary.lastIndex : this.way.newestOf(write);
-    this.service.respond(pending, answer, lookedAt, index > 0);
+    const dependsOn =
+      index > 0 ? index : isLongScript(pending.request) ? primary.lastIndex : this.steps.newestOf(write);
+    this.service.respond(pending, answer, dependsOn, index > 0);
     if (index > 0) pending.onPlaced();
   }
 }

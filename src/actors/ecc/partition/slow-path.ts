@@ -76,7 +76,7 @@ export class SlowPath {
       clock,
       sizes,
       change: (work) => service.change(work),
-      goOn: (pending) => this.attempt(pending),
+      resume: (pending) => this.attempt(pending),
     });
     this.upkeep = new PartitionMaintenance({
       position,
@@ -187,7 +187,7 @@ export class SlowPath {
       const write = large === undefined ? request : this.uploads.restOf(pending, large);
       if (!this.admits(pending, write, nowMs)) return;
       const run = large && this.uploads.wholeRunOf(pending, large);
-      if (large !== undefined && run === undefined) return this.uploads.goOn(pending, large);
+      if (large !== undefined && run === undefined) return this.uploads.resume(pending, large);
       const old = this.oldValues.of(pending, request, nowMs);
       if (old === 'in progress') return;
       store.entry.prepared = old;
@@ -207,9 +207,9 @@ export class SlowPath {
     }
     // I2: the miss is answered once the removal is committed.
     const isExpired = store.values.expiringBytes > 0 && store.lookUp(request.key, nowMs) === 'expired';
-    const isOver = isExpired || (check !== 'whole' && decisions.isAboutLost(request));
-    if (isOver && this.service.isDraining) return this.waitToAttempt(pending);
-    const index = isOver ? this.service.change(() => decisions.removeIfOver(request, nowMs)).index : 0;
+    const isGone = isExpired || (check !== 'whole' && decisions.isAboutLost(request));
+    if (isGone && this.service.isDraining) return this.waitToAttempt(pending);
+    const index = isGone ? this.service.change(() => decisions.removeIfExpired(request, nowMs)).index : 0;
     const reply = decisions.read(request, nowMs);
     this.service.respond(pending, reply, Math.max(index, this.newestOf(request)), index > 0);
   }
@@ -313,12 +313,12 @@ export class SlowPath {
   noteWrite(request: KeyWrite, reply: KvReply, nowMs: number): void {
     // From here on its keys share their invalidations, including those that a script has computed (I30 d).
     if (request.type === 'transaction') this.deps.holds?.recallsFor(request);
-    if (!this.service.news.watch.wantsEvents) return;
+    if (!this.service.keyEvents.watch.wantsEvents) return;
     const { lastIndex, commitIndex } = this.deps.primary;
     const { expiryPause, clockOffsetMs } = this.deps.primary.store;
-    this.service.news.onWrite(request, reply, expiryPause === undefined ? nowMs - clockOffsetMs : 0);
-    this.service.news.onLogged(lastIndex);
-    this.service.news.onCommitted(commitIndex);
+    this.service.keyEvents.onWrite(request, reply, expiryPause === undefined ? nowMs - clockOffsetMs : 0);
+    this.service.keyEvents.onLogged(lastIndex);
+    this.service.keyEvents.onCommitted(commitIndex);
   }
 }
 

@@ -3,7 +3,7 @@
  * writes fill gaps for nothing: compaction is for the gaps that the current rate of writes leaves open.
  */
 import type { Scheduler } from '../../runtime/scheduler.js';
-import type { LedPartition } from '../replica.js';
+import type { PrimaryPartition } from '../replica.js';
 
 const CHECK_INTERVAL_MS = 3_000;
 /** Cleaning opens and closes this many gaps as a matter of course while there are writes. */
@@ -12,7 +12,7 @@ const GAPS_WHILE_BUSY = 3;
 const STEP_BYTES = 256 * 1024;
 
 export interface StripeCompactionDeps {
-  readonly primary: LedPartition;
+  readonly primary: PrimaryPartition;
   readonly scheduler: Scheduler;
   /** Lets `work` change the partition. `index` is 0 if nothing changed. */
   change(work: () => void): { readonly index: number };

@@ -50,7 +50,7 @@ export interface AttemptDeps {
   readonly metrics: Metrics;
   readonly derivedKeys: DerivedKeys;
   readonly wallMs: () => number;
-  /** Returns false once a client has been told that its request failed. */
+  /** Returns false once a request has failed. */
   readonly isWanted: () => boolean;
 }
 

@@ -52,9 +52,9 @@ export class BatchReads {
     if (grant === undefined || !this.mayRead || !locks.isFreeFor(grant, key)) return undefined;
     const nowMs = partition.clock.timeMs();
     if (partition.decisions.recordsNeeded(read).length > 0 || this.isOver(read, nowMs)) return undefined;
-    const snapshot = this.lock(grant, key, { nowMs, mostBytes: 0, horizonMs });
+    const snapshot = this.lock(grant, key, { nowMs, maxBytes: 0, horizonMs });
     // Only the response to a message can wait for near caches (I41).
-    return areOver(partition.holds?.recallsOf([read]) ?? NO_INVALIDATIONS) ? (snapshot ?? null) : undefined;
+    return areComplete(partition.holds?.recallsOf([read]) ?? NO_INVALIDATIONS) ? (snapshot ?? null) : undefined;
   }
 
   /** See `KeySource`. */
@@ -89,7 +89,7 @@ export class BatchReads {
     onBatchProgress(grant, partition.scheduler.nowMs());
     const response = beginResponse('yes', { epoch: transactions.epoch, serial: grant.serial });
     response.varint(nowMs - primary.store.clockOffsetMs);
-    const terms = { nowMs, mostBytes: UNASKED_BYTES[grant.mode], horizonMs: message.horizonMs ?? 0 };
+    const terms = { nowMs, maxBytes: UNASKED_BYTES[grant.mode], horizonMs: message.horizonMs ?? 0 };
     let items = 0;
     if (isDivisible) response.varint(0);
     for (const read of isDivisible ? [] : reads) {
@@ -97,7 +97,7 @@ export class BatchReads {
       if (read !== first && (isFull || decisions.recordsNeeded(read).length > 0)) break;
       items += namesOfRead(read);
       // The owner's clock decides what has expired, and the removal is logged (I2).
-      if (this.isOver(read, nowMs)) service.change(() => decisions.removeIfOver(read, nowMs));
+      if (this.isOver(read, nowMs)) service.change(() => decisions.removeIfExpired(read, nowMs));
       if (read.type !== 'get') {
         writeSnapshot(response, this.lock(grant, read.key, terms));
         continue;

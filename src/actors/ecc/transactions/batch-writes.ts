@@ -104,7 +104,7 @@ export class BatchWrites {
     partition.transactions.metrics.counter('stagedEntries', { phase: 'stage' }).add();
     if (planned.isLast && planned.mayUseReserve) steps.onConsumerWrite(planned.growthBytes);
     // The client is answered before the steps are applied, so tracking clients must drop their copies now.
-    if (service.news.isWanted) for (const each of keys) service.news.onChanged(each);
+    if (service.keyEvents.isWanted) for (const each of keys) service.keyEvents.onChanged(each);
     holds?.recallsOf([key, ...keys].map((each) => ({ key: each })));
     respondAfter(service, pending, beginResponse('yes'), index, true);
   }
@@ -171,7 +171,7 @@ export class BatchWrites {
       if (batch.appliedWrites === step.writes.length) {
         for (let i = 0; i < step.pieceCount; i++) primary.setNote(batchNoteName(grant.id, staged.first + i), undefined);
         staged.onApplied(step);
-        service.news.onEvents(step.events);
+        service.keyEvents.onEvents(step.events);
         batch.appliedWrites = 0;
         applying.step = applying.upload = undefined;
       }
@@ -182,7 +182,7 @@ export class BatchWrites {
     this.onLogged(applying, this.log(writes, nowMs, recordPosition, upload?.run));
     applying.growthBytes += table.liveBytes - liveBytesBefore;
     if (staged.state === 'committed') partition.transactions.metrics.counter('stagedEntries', { phase: 'apply' }).add();
-    service.news.onCommitted(primary.commitIndex);
+    service.keyEvents.onCommitted(primary.commitIndex);
     applying.maxWrites = applying.step === undefined ? Infinity : 2 * count;
     if (primary.store.owesCleaning) service.change(() => primary.store.catchUp(CLEANING_BYTES));
     if (staged.pieces.size > 0) return this.later(applying);
@@ -249,8 +249,8 @@ export class BatchWrites {
   private log(writes: readonly KeyRequest[], nowMs: number, note: () => void, run?: FragmentRun): number {
     const { partition, service } = this.deps;
     const { primary, decisions, logger } = partition;
-    const { news } = service;
-    if (news.isWanted) news.announced = new Set(writes.map(({ key }) => toLatin1(key)));
+    const { keyEvents } = service;
+    if (keyEvents.isWanted) keyEvents.announced = new Set(writes.map(({ key }) => toLatin1(key)));
     const { index } = service.change(() => {
       primary.store.advanceClock(nowMs);
       const rejection = executeStaged(primary.store, writes, (write) =>
@@ -261,7 +261,7 @@ export class BatchWrites {
       if (rejection !== undefined) logger.error({ reason: rejection.message }, 'a key of a staged batch was dropped');
       note();
     }, true);
-    news.announced = undefined;
+    keyEvents.announced = undefined;
     return index;
   }
 }

@@ -31,7 +31,7 @@ const MAX_SHARED_BYTES = LIMITS.maxTransactionBytes;
 /** An attempt that waits longer for a partition releases its other locks. The time doubles with each attempt. */
 const FIRST_LOCK_TIMEOUT_MS = 1_000;
 /** Each attempt may have a message in flight to every partition, so only this many run at a time. */
-const MOST_ATTEMPTS = 16;
+const MAX_ATTEMPTS = 16;
 const BACKOFF_MS = 20;
 const MAX_LOCKED_BACKOFF_MS = 1_000;
 /** The failures of a message after which another attempt may succeed. */
@@ -57,7 +57,7 @@ export class Coordinator {
   private readonly service: Serving;
   private readonly resolver: Resolver;
   private readonly local: BatchReads;
-  private readonly small: Lane = { freeSlots: MOST_ATTEMPTS, waitingForSlot: [] };
+  private readonly small: Lane = { freeSlots: MAX_ATTEMPTS, waitingForSlot: [] };
   /** The node's working memory limits these. */
   private readonly staged: Lane = { freeSlots: Infinity, waitingForSlot: [] };
   private readonly running = new Set<string>();

@@ -1,6 +1,6 @@
 /**
  * Predicts the keys that a script derives from its declared ones by a suffix, such as `job:7:lock` from `job:7`. They
- * are locked with the declared keys, which saves a round trip and a run. A wrong prediction only locks a key in vain.
+ * are locked with the declared keys, which saves a round trip and a run. A wrong prediction only locks a key needlessly.
  */
 import { concatBytes, fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { isStorableKey } from '../../../store/request-checks.js';
@@ -10,7 +10,7 @@ type Request = Pick<ScriptedTransaction, 'key' | 'requests'>;
 
 interface Derivation {
   /** The position of the declared key. */
-  readonly place: number;
+  readonly index: number;
   readonly suffix: Uint8Array;
 }
 
@@ -28,29 +28,29 @@ export class DerivedKeys {
   predict(request: Request): readonly Uint8Array[] {
     const derivations = this.byShape.size === 0 ? undefined : this.byShape.get(shapeOf(request));
     return (derivations ?? [])
-      .map(({ place, suffix }) => concatBytes([request.requests[place]?.key ?? request.key, suffix]))
+      .map(({ index, suffix }) => concatBytes([request.requests[index]?.key ?? request.key, suffix]))
       .filter(isStorableKey);
   }
 
   /** @param used The keys that the requests have used together. */
   learn(requests: readonly Request[], used: readonly Uint8Array[]): void {
     const found = new Map<string, Map<string, Derivation>>();
-    const declared = new Map<string, { readonly place: number; readonly derivations: Map<string, Derivation> }>();
+    const declared = new Map<string, { readonly index: number; readonly derivations: Map<string, Derivation> }>();
     for (const request of requests) {
       if (request.key.length > MAX_SHAPE_KEY_BYTES) continue;
       const shape = shapeOf(request);
       const derivations = found.get(shape) ?? new Map<string, Derivation>();
       found.set(shape, derivations);
-      for (const [place, { key }] of request.requests.entries()) declared.set(toLatin1(key), { place, derivations });
+      for (const [index, { key }] of request.requests.entries()) declared.set(toLatin1(key), { index, derivations });
     }
     for (const name of used.map(toLatin1)) {
       if (declared.has(name)) continue;
       for (let at = name.length - 1; at > 0 && name.length - at <= MAX_SUFFIX_BYTES; at--) {
         const base = WORD_CHARACTER.test(name.charAt(at)) ? undefined : declared.get(name.slice(0, at));
         if (base === undefined) continue;
-        const [{ place, derivations }, suffix] = [base, name.slice(at)];
+        const [{ index, derivations }, suffix] = [base, name.slice(at)];
         if (derivations.size < MAX_DERIVATIONS)
-          derivations.set(`${place} ${suffix}`, { place, suffix: fromLatin1(suffix) });
+          derivations.set(`${index} ${suffix}`, { index, suffix: fromLatin1(suffix) });
         break;
       }
     }

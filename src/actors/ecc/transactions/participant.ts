@@ -24,8 +24,8 @@ import { asWrite, type ParticipantDeps, refuse, reply, respondAfter, UNASKED_BYT
 import { effectsOfCommit, encodeRecord, type Intent, planIntent } from './records.js';
 import { onBatchProgress, QUERY_AFTER_MS } from './resolver.js';
 
-const MOST_UNASKED_BYTES = 256 * 1024;
-const MOST_GRANT_BYTES = LIMITS.maxForwardedBytes - 64 * 1024;
+const MAX_UNASKED_BYTES = 256 * 1024;
+const MAX_GRANT_BYTES = LIMITS.maxForwardedBytes - 64 * 1024;
 
 export class Participant {
   private readonly deps: ParticipantDeps;
@@ -105,7 +105,7 @@ export class Participant {
         (store.values.expiringBytes > 0 && store.lookUp(read.key, nowMs) === 'expired') || decisions.isAboutLost(read),
     );
     if (over.length > 0 && service.isDraining) return steps.waitToAttempt(pending);
-    if (over.length > 0) service.change(() => over.forEach((read) => decisions.removeIfOver(read, nowMs)));
+    if (over.length > 0) service.change(() => over.forEach((read) => decisions.removeIfExpired(read, nowMs)));
     const grant = held ?? locks.table.open(message);
     grant.queryAtMs = scheduler.nowMs() + QUERY_AFTER_MS;
     const response = beginResponse('yes', { epoch: transactions.epoch, serial: grant.serial });
@@ -118,15 +118,15 @@ export class Participant {
         const reply = decisions.read(read, nowMs);
         if (reply.type === 'rejected') return pending.done(reply);
         if (reply.type !== 'get' || reply.value === null) return refuse(pending);
-        if (response.length + reply.value.length > MOST_GRANT_BYTES) return pending.failed(tooLarge('read'));
+        if (response.length + reply.value.length > MAX_GRANT_BYTES) return pending.failed(tooLarge('read'));
         response.lengthAndBytes(reply.value);
         continue;
       }
-      const mostBytes = response.length < MOST_UNASKED_BYTES ? UNASKED_BYTES[grant.mode] : 0;
+      const maxBytes = response.length < MAX_UNASKED_BYTES ? UNASKED_BYTES[grant.mode] : 0;
       const takers = watch?.takersOf(key) ?? 0;
       const snapshot =
-        trySnapshotOfString(store, key, mostBytes, takers) ??
-        snapshotOf(decisions, key, { nowMs, mostBytes, takers, reservedMs: watch?.reservedMs(key) });
+        trySnapshotOfString(store, key, maxBytes, takers) ??
+        snapshotOf(decisions, key, { nowMs, maxBytes, takers, reservedMs: watch?.reservedMs(key) });
       writeSnapshot(response, snapshot, takers > 0 && this.deps.partition.features().reservations);
       const { version = 0, expiresAtMs = null } = snapshot ?? {};
       locks.table.add(grant, { key, version, expiresAtMs, changeIndex: this.lastChangeOf(key) });
@@ -176,7 +176,7 @@ export class Participant {
     );
     grant.intent = intent;
     // The client is answered before the effects are applied, so tracking clients must drop their copies now.
-    if (service.news.isWanted) for (const written of effects.writes) service.news.onChanged(written.key);
+    if (service.keyEvents.isWanted) for (const written of effects.writes) service.keyEvents.onChanged(written.key);
     holds?.recallsOf(granted);
     this.respond(pending, beginResponse('yes'), index, true);
   }
@@ -260,12 +260,12 @@ export class Participant {
     return !pending.settled && this.deps.steps.admits(pending, write, nowMs, extraBytes);
   }
 
-  /** Works like `log` for the writes of an intent, of which tracking clients are told only once. */
+  /** Works like `log` for the writes of an intent, of which tracking clients are notified only once. */
   private logAnnounced(write: Write, nowMs: number, note: () => void): number {
-    const { news } = this.deps.service;
-    if (news.isWanted) news.announced = new Set(write.requests.map(({ key }) => toLatin1(key)));
+    const { keyEvents } = this.deps.service;
+    if (keyEvents.isWanted) keyEvents.announced = new Set(write.requests.map(({ key }) => toLatin1(key)));
     const index = this.log(write, nowMs, note);
-    news.announced = undefined;
+    keyEvents.announced = undefined;
     return index;
   }
 

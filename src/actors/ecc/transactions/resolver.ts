@@ -18,7 +18,7 @@ const QUERY_TIMEOUT_MS = 1_000;
 const APPLY_TIMEOUT_MS = 5_000;
 const RESEND_AFTER_MS = 500;
 /** The most repeated commits in flight, so that a backlog leaves the node's request slots to clients. */
-const MOST_RESENDS = 256;
+const MAX_RESENDS = 256;
 
 interface Delivery {
   /** The index of the commit record's entry, or 0 if it was inherited. */
@@ -79,7 +79,7 @@ export class Resolver {
       if (open.size === 0) {
         this.records.delete(id);
         this.service.change(() => primary.setNote(id, undefined));
-      } else if (sendAtMs <= nowMs && this.resending < MOST_RESENDS) {
+      } else if (sendAtMs <= nowMs && this.resending < MAX_RESENDS) {
         const { size } = open;
         this.resending += size;
         void this.deliver(id).then(() => (this.resending -= size));

@@ -31,10 +31,10 @@ export interface RowChart {
     /** Marks the bar as a range from minimum to maximum. */
     readonly isThin?: true;
   }[];
-  readonly marks: readonly { readonly row: number; readonly at: number; readonly look: MarkLook }[];
+  readonly marks: readonly { readonly row: number; readonly at: number; readonly style: MarkStyle }[];
 }
 
-export type MarkLook = 'dot' | 'floor' | 'copies';
+export type MarkStyle = 'dot' | 'floor' | 'copies';
 
 /** Stacks the bars of a row end to end, starting at 0. */
 export function stacked(

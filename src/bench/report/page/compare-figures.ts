@@ -86,15 +86,15 @@ function residentFigure(letter: string, { systems }: CompareReport): Figure {
     mebibytes(memoryAfter?.residentBytes).flatMap((length) => stacked(row, [{ series: 0, length }])),
   );
   const marks = systems.flatMap(({ memoryAfter }, row) =>
-    mebibytes(memoryAfter?.heldBytes).map((at) => ({ row, at, look: 'floor' }) as const),
+    mebibytes(memoryAfter?.heldBytes).map((at) => ({ row, at, style: 'floor' }) as const),
   );
   return {
     id: `resident${letter}`,
     title: 'Resident memory after the rounds',
     summary: `All processes together as the operating system counts them, their fixed cost included.`,
     legend: [
-      { label: 'resident', look: { type: 'bar', series: 0 } },
-      { label: "data held, by the system's own accounting", look: { type: 'floor' } },
+      { label: 'resident', style: { type: 'bar', series: 0 } },
+      { label: "data held, by the system's own accounting", style: { type: 'floor' } },
     ],
     chart: rowsOf(
       systems.map(({ name }) => name),
@@ -126,7 +126,7 @@ function spreadFigure(
       spreads.map(({ name }) => name),
       unit,
       spreads.map(({ least, most }, row) => ({ row, from: least, to: most, series: 0, isThin: true })),
-      spreads.map(({ median }, row) => ({ row, at: median, look: 'dot' })),
+      spreads.map(({ median }, row) => ({ row, at: median, style: 'dot' })),
     ),
     table: {
       head: ['system', `median ${unit}`, 'least', 'most'],

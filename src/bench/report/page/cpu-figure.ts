@@ -23,8 +23,8 @@ export function cpuFigure(runs: readonly LabelledRun[]): Figure {
       `${figures.map(({ run, cpu }) => `${run.letter}: ${present(cpu.nodes)} µs in the nodes, ${present(cpu.driver)} µs in the client.`).join(' ')} ` +
       'Idle nodes also use CPU time, which weighs more at low request rates.',
     legend: [
-      { label: 'all nodes together', look: { type: 'bar', series: NODES_SERIES } },
-      { label: 'the client that sent the requests', look: { type: 'bar', series: DRIVER_SERIES } },
+      { label: 'all nodes together', style: { type: 'bar', series: NODES_SERIES } },
+      { label: 'the client that sent the requests', style: { type: 'bar', series: DRIVER_SERIES } },
     ],
     chart: chartOf(figures),
     table: {

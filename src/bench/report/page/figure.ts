@@ -1,11 +1,11 @@
 /** Renders a plot with its heading, summary, legend and data table. */
-import type { Chart, MarkLook } from './chart.js';
+import type { Chart, MarkStyle } from './chart.js';
 import { markup, type Insert, type Markup } from './markup.js';
 
 export interface LegendItem {
   readonly label: string;
   /** The appearance: a bar or line with its series number, or a mark. */
-  readonly look: { readonly type: 'bar' | 'line'; readonly series: number } | { readonly type: MarkLook };
+  readonly style: { readonly type: 'bar' | 'line'; readonly series: number } | { readonly type: MarkStyle };
 }
 
 export interface Figure {
@@ -39,9 +39,9 @@ export function renderTable({ head, rows }: Table, caption: string): Markup {
 }
 
 function renderLegend(items: readonly LegendItem[]): Markup {
-  return markup`<ul class="legend">${items.map(({ label, look }) => markup`<li><span class="key ${keyClass(look)}" aria-hidden="true"></span>${label}</li>`)}</ul>`;
+  return markup`<ul class="legend">${items.map(({ label, style }) => markup`<li><span class="key ${keyClass(style)}" aria-hidden="true"></span>${label}</li>`)}</ul>`;
 }
 
-function keyClass(look: LegendItem['look']): string {
-  return 'series' in look ? `${look.type} s${look.series % 8}` : look.type;
+function keyClass(style: LegendItem['style']): string {
+  return 'series' in style ? `${style.type} s${style.series % 8}` : style.type;
 }

@@ -5,9 +5,9 @@ import type { LineChart } from './chart.js';
 import type { Figure } from './figure.js';
 import { runName, type LabelledRun } from './labelled.js';
 
-const MOST_NINES = 5;
+const MAX_NINES = 5;
 /** The resolution of the histograms. */
-const LEAST_MS = 0.001;
+const MIN_MS = 0.001;
 
 export function latencyFigure(runs: readonly LabelledRun[]): Figure {
   const open = runs.filter(({ report }) => report.load.type === 'open').map(({ letter }) => letter);
@@ -19,7 +19,7 @@ export function latencyFigure(runs: readonly LabelledRun[]): Figure {
     id: 'latency',
     title: 'Latency',
     summary: `99% of the requests completed within the latency shown at 99. ${corrected} ${runs.map(sentence).join(' ')}`,
-    legend: runs.map((run) => ({ label: runName(run), look: { type: 'line', series: run.series } })),
+    legend: runs.map((run) => ({ label: runName(run), style: { type: 'line', series: run.series } })),
     chart: chartOf(runs),
     table: {
       head: ['ms', 'mean', 'p50', 'p90', 'p99', 'p99.9', 'longest', 'requests', 'failed'],
@@ -52,7 +52,7 @@ function chartOf(runs: readonly LabelledRun[]): LineChart {
     x: {
       unit: 'percentile of the requests',
       scale: 'percentiles',
-      most: Math.min(MOST_NINES, Math.max(1, Math.floor(Math.log10(count)))),
+      most: Math.min(MAX_NINES, Math.max(1, Math.floor(Math.log10(count)))),
     },
     y: { unit: 'ms', scale: 'log' },
     lines: runs.map((run) => {
@@ -65,5 +65,5 @@ function chartOf(runs: readonly LabelledRun[]): LineChart {
 function pointsOf({ curve, count }: LatencySummary): [percentile: number, ms: number][] {
   return curve
     .filter(([percentile]) => percentile === 100 || count * (1 - percentile / 100) >= 1)
-    .map(([percentile, ms]) => [percentile, Math.max(LEAST_MS, ms)]);
+    .map(([percentile, ms]) => [percentile, Math.max(MIN_MS, ms)]);
 }

@@ -29,10 +29,10 @@ export function memoryFigure(runs: readonly LabelledRun[]): Figure {
     legend: [
       ...CLASSES.map((name, series) => ({
         label: MEANINGS[name],
-        look: { type: 'bar', series } as const,
+        style: { type: 'bar', series } as const,
       })),
-      { label: 'floor: the minimum for an erasure code with these parameters', look: { type: 'floor' } },
-      { label: 'full copies that tolerate as many failures', look: { type: 'copies' } },
+      { label: 'floor: the minimum for an erasure code with these parameters', style: { type: 'floor' } },
+      { label: 'full copies that tolerate as many failures', style: { type: 'copies' } },
     ],
     chart: chartOf(runs),
     table: {
@@ -71,8 +71,8 @@ function chartOf(runs: readonly LabelledRun[]): RowChart {
     ),
   );
   const marks = runs.flatMap(({ report: { memory } }, row) => [
-    { row, at: each(memory, memory.floorBytes), look: 'floor' as const },
-    { row, at: each(memory, memory.replicationBytes), look: 'copies' as const },
+    { row, at: each(memory, memory.floorBytes), style: 'floor' as const },
+    { row, at: each(memory, memory.replicationBytes), style: 'copies' as const },
   ]);
   const ends = [...parts.flat().map(({ to }) => to), ...marks.map(({ at }) => at)];
   return {

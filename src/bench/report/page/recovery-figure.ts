@@ -40,7 +40,7 @@ export function recoveryFigure(run: LabelledRun): Figure {
     summary: recoveries.length === 0 ? 'No node was killed and restarted in this run.' : recoveries.join(' '),
     legend: shown.map((type): LegendItem => {
       const { series, meaning } = SPELLS[type];
-      return { label: meaning, look: { type: 'bar', series } };
+      return { label: meaning, style: { type: 'bar', series } };
     }),
     chart: chartOf(report, spells),
     table: {

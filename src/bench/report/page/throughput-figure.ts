@@ -7,7 +7,7 @@ import { runName, seconds, type LabelledRun } from './labelled.js';
 
 const FAILED_SERIES = 1;
 /** The largest readable number of table rows. Longer runs are aggregated to this many. */
-const MOST_ROWS = 60;
+const MAX_ROWS = 60;
 
 export function throughputFigure(run: LabelledRun): Figure {
   const { report } = run;
@@ -29,8 +29,8 @@ export function throughputFigure(run: LabelledRun): Figure {
       `${amount(report.total.perSecond)} ops/s overall. ` +
       `${stall}${faults.length === 0 ? ' No faults were injected.' : ` Faults: ${faults.join('; ')}.`}`,
     legend: [
-      { label: 'completed ops/s', look: { type: 'line', series: 0 } },
-      ...(fails ? [{ label: 'failed ops/s', look: { type: 'line', series: FAILED_SERIES } } as const] : []),
+      { label: 'completed ops/s', style: { type: 'line', series: 0 } },
+      ...(fails ? [{ label: 'failed ops/s', style: { type: 'line', series: FAILED_SERIES } } as const] : []),
     ],
     chart: chartOf(report, fails),
     table: {
@@ -83,7 +83,7 @@ interface Row {
 }
 
 function summedUp(report: RunReport): Row[] {
-  const perRow = Math.max(1, Math.ceil(report.timeline.length / MOST_ROWS));
+  const perRow = Math.max(1, Math.ceil(report.timeline.length / MAX_ROWS));
   const rows: Row[] = [];
   for (let i = 0; i < report.timeline.length; i += perRow) {
     const windows = report.timeline.slice(i, i + perRow);

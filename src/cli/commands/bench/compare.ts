@@ -18,7 +18,7 @@ import { codeFlags } from '../../flags/node-flags.js';
 import { startProgress } from '../../output/progress.js';
 import { checkOutput, replaceFiles } from '../../output/output-file.js';
 
-const LEAST_ROUND_MS = 100;
+const MIN_ROUND_MS = 100;
 
 export default class BenchCompare extends BaseCommand {
   static override summary = 'Compare both modes with Redis, memcached and etcd, whichever are installed';
@@ -71,8 +71,8 @@ export default class BenchCompare extends BaseCommand {
     const { code } = resolveShape({ mode: 'ecc', k: flags.k, m: flags.m });
     if (code === undefined) throw new DcacheError('INTERNAL', 'ecc mode has an erasure code');
     const roundMs = parseDuration('round', flags.round);
-    if (roundMs < LEAST_ROUND_MS)
-      throw new DcacheError('INVALID_ARGUMENT', `--round is ${flags.round}; it must be at least ${LEAST_ROUND_MS} ms`);
+    if (roundMs < MIN_ROUND_MS)
+      throw new DcacheError('INVALID_ARGUMENT', `--round is ${flags.round}; it must be at least ${MIN_ROUND_MS} ms`);
     const given = {
       workload: workloadOf(flags),
       ...code,
@@ -91,7 +91,7 @@ export default class BenchCompare extends BaseCommand {
     const shown = !this.jsonEnabled();
     const progress = await startProgress(given.rounds * systems.length, shown);
     const events = {
-      say: (line: string) => void (shown && process.stderr.write(`${line}\n`)),
+      print: (line: string) => void (shown && process.stderr.write(`${line}\n`)),
       onProgress: (done: number, _: number, note: string) => progress.update(done, note),
     };
     const report = await untilStopped((signal) => compare({ ...given, systems }, events, signal)).finally(() =>

@@ -14,7 +14,7 @@ import { progressMaker, type Progress } from '../../output/progress.js';
 import { checkOutput, replaceFiles } from '../../output/output-file.js';
 
 const DEFAULT_WINDOW_MS = 1_000;
-const LEAST_WINDOW_MS = 100;
+const MIN_WINDOW_MS = 100;
 
 const faultFlag = (description: string, helpValue: string) =>
   Flags.string({ description, helpValue, multiple: true, multipleNonGreedy: true, default: () => Promise.resolve([]) });
@@ -89,15 +89,15 @@ export default class BenchRun extends BaseCommand {
     const durationMs = parseDuration('duration', flags.duration);
     const windowMs =
       flags.window === undefined ? Math.min(DEFAULT_WINDOW_MS, durationMs) : parseDuration('window', flags.window);
-    if (durationMs < LEAST_WINDOW_MS)
+    if (durationMs < MIN_WINDOW_MS)
       throw new DcacheError(
         'INVALID_ARGUMENT',
-        `--duration is ${durationMs} ms; it must be at least ${LEAST_WINDOW_MS} ms`,
+        `--duration is ${durationMs} ms; it must be at least ${MIN_WINDOW_MS} ms`,
       );
-    if (windowMs < LEAST_WINDOW_MS || windowMs > durationMs)
+    if (windowMs < MIN_WINDOW_MS || windowMs > durationMs)
       throw new DcacheError(
         'INVALID_ARGUMENT',
-        `--window is ${windowMs} ms; it must be from ${LEAST_WINDOW_MS} ms to --duration, ${durationMs} ms`,
+        `--window is ${windowMs} ms; it must be from ${MIN_WINDOW_MS} ms to --duration, ${durationMs} ms`,
       );
     const plan: RunPlan = {
       workload: workloadOf(flags),
@@ -167,10 +167,10 @@ export default class BenchRun extends BaseCommand {
     const { spawnTarget, runningTarget } = await import('../../../bench/run/run-target.js');
     const { runBenchmark } = await import('../../../bench/run/run-benchmark.js');
     const shown = !this.jsonEnabled();
-    const narrate = (line: string): void => void (shown && process.stderr.write(`${line}\n`));
+    const printProgress = (line: string): void => void (shown && process.stderr.write(`${line}\n`));
     return untilStopped(async (signal) => {
       const proxied = plan.faults.some(({ type }) => type === 'cut');
-      if (shape !== undefined) narrate(`starting ${shape.nodes} nodes`);
+      if (shape !== undefined) printProgress(`starting ${shape.nodes} nodes`);
       const target =
         shape === undefined
           ? await runningTarget(endpoints, credentials)
@@ -182,9 +182,9 @@ export default class BenchRun extends BaseCommand {
           plan,
           {
             onProgress: (...at) => progress.update(...at),
-            onFault: (step) => progress.say(`${(step.atMs / 1000).toFixed(1)} s: ${describeStep(step)}`),
+            onFault: (step) => progress.print(`${(step.atMs / 1000).toFixed(1)} s: ${describeStep(step)}`),
             onWhole: ({ nodeId, restartedAtMs, wholeAtMs }) =>
-              progress.say(
+              progress.print(
                 `${((wholeAtMs ?? 0) / 1000).toFixed(1)} s: fully redundant again, ` +
                   `${(((wholeAtMs ?? 0) - restartedAtMs) / 1000).toFixed(1)} s after the restart of ${nodeId}`,
               ),
@@ -223,7 +223,7 @@ class PhaseProgress {
     this.bar?.update(done, last === undefined ? note : `${note} | ${last}`);
   }
 
-  say(line: string): void {
+  print(line: string): void {
     this.happened.push(line);
     if (this.shown && !process.stderr.isTTY) process.stderr.write(`${line}\n`);
   }

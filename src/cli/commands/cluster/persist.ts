@@ -17,7 +17,7 @@ const MEANINGS: Readonly<Record<string, string>> = {
   mixed: 'nodes have different settings; set one for the whole cluster',
 };
 
-const LOOK_AGAIN_MS = 200;
+const RECHECK_MS = 200;
 
 export default class ClusterPersist extends BaseCommand {
   static override summary = 'Show or change when nodes write their values to disk';
@@ -34,15 +34,15 @@ export default class ClusterPersist extends BaseCommand {
     if (wanted !== undefined) {
       await askCluster(flags, (address, timeoutMs, dialer) => setPersist(address, wanted, timeoutMs, dialer));
       if (wanted === 'everysec' || wanted === 'always') await this.untilSaved(wanted, () => fetchReport(flags));
-      return this.tell(wanted);
+      return this.print(wanted);
     }
     const { nodes } = await fetchReport(flags);
     const settings = nodes.flatMap(({ ecc }) => (ecc === undefined ? [] : (ecc.persistence?.persist ?? 'off')));
-    const told = this.tell(new Set(settings).size > 1 ? 'mixed' : (settings[0] ?? 'always'));
+    const result = this.print(new Set(settings).size > 1 ? 'mixed' : (settings[0] ?? 'always'));
     const unsaved = nodes.filter(({ ecc }) => (ecc?.persistence?.unsavedGroups ?? 0) > 0).map(({ nodeId }) => nodeId);
     if (unsaved.length > 0)
       this.log(`the setting is not effective yet: some values are not on the disk of ${unsaved.join(', ')}`);
-    return told;
+    return result;
   }
 
   private async untilSaved(persist: string, fetch: () => Promise<ClusterReport>): Promise<void> {
@@ -53,11 +53,11 @@ export default class ClusterPersist extends BaseCommand {
       if (disks.some(({ failure }) => failure !== '')) {
         throw new DcacheError('DISK_FULL', `the setting was changed, but ${diskProblems(report).join('; ')}`);
       }
-      await sleep(LOOK_AGAIN_MS);
+      await sleep(RECHECK_MS);
     }
   }
 
-  private tell(persist: string): object {
+  private print(persist: string): object {
     this.log(`${persist}: ${MEANINGS[persist] ?? 'a setting of a newer release'}`);
     return { persist };
   }

@@ -96,8 +96,8 @@ export default class ClusterRecover extends BaseCommand {
     const { verdict, last } = watch;
     process.exitCode = EXIT_CODES[verdict];
     if (flags.explain) {
-      const told = watch.explain();
-      const explanation = { ...told, toDo: told.toDo.map((sentence) => reaching(sentence)) };
+      const explained = watch.explain();
+      const explanation = { ...explained, toDo: explained.toDo.map((sentence) => reaching(sentence)) };
       this.log(describeExplanation(explanation));
       return { event: 'explanation', verdict, ...explanation };
     }
@@ -125,7 +125,7 @@ export default class ClusterRecover extends BaseCommand {
     try {
       return await watchRecovery({
         fetchReport: () => source.fetch(),
-        tell: (event) => {
+        onEvent: (event) => {
           if (isSilent) return;
           if (this.jsonEnabled()) this.logJson(event);
           else screen.show(event, performance.now());
@@ -163,7 +163,7 @@ export default class ClusterRecover extends BaseCommand {
   ): Promise<object> {
     const result = await acceptDataLoss({
       flags,
-      say: (text) => this.advise(text),
+      print: (text) => this.advise(text),
       confirm: this.jsonEnabled() ? undefined : confirmWithOperator(),
       isConfirmed: flags.yes,
       rollBack,

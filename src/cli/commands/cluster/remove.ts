@@ -47,10 +47,10 @@ export default class ClusterRemove extends BaseCommand {
     this.advise(`${node} is no longer a member`);
     const after = await newestOf(source, before);
     const takers = leaving.flatMap((id) => takersOf(before, after, id));
-    const placesTakenBy = [...new Set([...takers, ...successorsOf(after, ...leaving).nodes])].sort();
+    const positionsTakenBy = [...new Set([...takers, ...successorsOf(after, ...leaving).nodes])].sort();
     if (before.map !== undefined) this.advise(whatIsNext(before, after, leaving));
-    const spare = placesTakenBy.length === 1 ? (placesTakenBy[0] ?? null) : null;
-    return { node, removed: true, partitionsHandedOver: led, spare, placesTakenBy };
+    const spare = positionsTakenBy.length === 1 ? (positionsTakenBy[0] ?? null) : null;
+    return { node, removed: true, partitionsHandedOver: led, spare, positionsTakenBy };
   }
 
   /** Moving the node's data may outlast a request timeout. The removal then continues, and the request is repeated. */

@@ -55,7 +55,7 @@ export default class ClusterRestart extends BaseCommand {
           fetchReport: () => source.fetch(),
           dialer,
           waitMs,
-          tell: (event) => this.tell(event),
+          onEvent: (event) => this.onEvent(event),
         });
       }
     } finally {
@@ -71,7 +71,7 @@ export default class ClusterRestart extends BaseCommand {
     process.stdout.write(`${JSON.stringify(json)}\n`);
   }
 
-  private tell(event: RestartEvent): void {
+  private onEvent(event: RestartEvent): void {
     if (this.jsonEnabled()) return this.logJson(event);
     const text = describe(event);
     const isLine = event.event === 'back' || event.event === 'restart-it-now';

@@ -31,7 +31,7 @@ export default class ClusterScrub extends BaseCommand {
     const bar = await startProgress(WHOLE, !this.jsonEnabled());
     const under = new Map<string, ScrubProgress>();
     const show = (nodeId: string, progress: ScrubProgress): void => {
-      this.tell({ event: 'progress', node: nodeId, ...progress });
+      this.print({ event: 'progress', node: nodeId, ...progress });
       under.set(nodeId, progress);
       const { stripes, stripesDone, shards } = totalOf([...under.values()]);
       bar.update(stripes === 0 ? 0 : (WHOLE * stripesDone) / stripes, `${shards} shards`);
@@ -41,13 +41,13 @@ export default class ClusterScrub extends BaseCommand {
       if (!up) return { nodeId, problem: 'it is down' };
       try {
         const progress = await scrubNode(clientAddress, (soFar) => show(nodeId, soFar), dialer);
-        this.tell({ event: 'done', node: nodeId, ...progress });
+        this.print({ event: 'done', node: nodeId, ...progress });
         return isBack(report, node) ? { nodeId, progress } : { nodeId, progress, problem: 'it is not in sync yet' };
       } catch (error) {
         const failure = asDcacheError(error);
         // This applies to the whole cluster, which has nothing to scrub.
         if (failure.code === 'INVALID_ARGUMENT') throw failure;
-        this.tell({ event: 'failed', node: nodeId, code: failure.code, message: failure.message });
+        this.print({ event: 'failed', node: nodeId, code: failure.code, message: failure.message });
         return { nodeId, problem: failure.message };
       }
     };
@@ -70,7 +70,7 @@ export default class ClusterScrub extends BaseCommand {
     process.stdout.write(`${JSON.stringify(json)}\n`);
   }
 
-  private tell(event: object): void {
+  private print(event: object): void {
     if (this.jsonEnabled()) this.logJson(event);
   }
 }

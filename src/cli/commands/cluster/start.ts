@@ -51,7 +51,7 @@ export default class ClusterStart extends BaseCommand {
       logLevel: flags['log-level'],
       nodeArguments: sharedNodeArguments(flags),
       secretFile: 'cluster-secret-file' in flags ? String(flags['cluster-secret-file']) : undefined,
-      say: (line) => {
+      print: (line) => {
         if (!this.jsonEnabled()) standardWriter(1).write(`${line}\n`);
       },
     });

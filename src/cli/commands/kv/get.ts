@@ -47,8 +47,8 @@ export default class KvGet extends BaseCommand {
     const { value, version } = found;
     this.show(args.key, value, flags.output);
     if (state !== undefined) {
-      const lives = state.ttlMs === null ? 'no TTL' : `TTL ${readableTtl(state.ttlMs)}`;
-      this.logToStderr(`version ${version}, ${value.length} bytes, ${lives}`);
+      const ttlText = state.ttlMs === null ? 'no TTL' : `TTL ${readableTtl(state.ttlMs)}`;
+      this.logToStderr(`version ${version}, ${value.length} bytes, ${ttlText}`);
     }
     const meta = state && { valueBytes: value.length, ttlMs: state.ttlMs };
     return { key: args.key, ...presentValue(value), version, ...meta };

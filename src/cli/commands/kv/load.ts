@@ -11,7 +11,7 @@ import { type RecordBatch, withRelativeExpiry } from '../../records/record.js';
 import { type Features, featuresOf } from '../../../compat/features.js';
 import { databaseOf } from '../../../store/databases.js';
 import { formatByName, readBatches } from '../../records/read-records.js';
-import { FORMATS, type RecordFormat, type Tell } from '../../records/fields.js';
+import { FORMATS, type RecordFormat, type OnNote } from '../../records/fields.js';
 import { setRecords } from '../../records/set-records.js';
 import { isUrl, parseRedisAddress, type RedisAddress } from '../../redis-source/address.js';
 import { counted, LeftOut } from '../../../base/left-out.js';
@@ -101,7 +101,7 @@ export default class KvLoad extends BaseCommand {
     if (url === undefined) {
       const encoding = flags.encoding === undefined ? undefined : checkEncoding(flags.encoding);
       const leftOut = new LeftOut();
-      const tell: Tell = (note, omission, isTolerated = false) => {
+      const onNote: OnNote = (note, omission, isTolerated = false) => {
         notes.push(note);
         if (omission !== undefined) leftOut.mark(omission, isTolerated);
       };
@@ -118,7 +118,7 @@ export default class KvLoad extends BaseCommand {
       for await (const input of inputsOf(sources)) {
         isOfRedis ||= input.isOfRedis;
         if (input.isOfRedis) add(await restoreFiles(input, options));
-        else await load(batchesOf(input.files, { format: flags.format, encoding }, tell), sizeOf(input.files));
+        else await load(batchesOf(input.files, { format: flags.format, encoding }, onNote), sizeOf(input.files));
       }
       return finish(leftOut, isOfRedis);
     }
@@ -179,15 +179,15 @@ function joinTextFiles(inputs: readonly Input[]): readonly Input[] {
 async function* batchesOf(
   files: readonly InputFile[],
   how: { readonly format: RecordFormat | undefined; readonly encoding: string | undefined },
-  tell: Tell,
+  onNote: OnNote,
 ): AsyncGenerator<RecordBatch, void, undefined> {
   let before = 0;
   for (const file of files) {
     const { name, size = 0 } = file;
     const source = { name, format: how.format ?? formatByName(name), stream: file.open() };
-    const inFile: Tell = (note, ...omission) =>
-      tell(files.length === 1 || note.startsWith(name) ? note : `${name}: ${note}`, ...omission);
-    for await (const { records, position } of readBatches({ ...source, encoding: how.encoding, tell: inFile })) {
+    const inFile: OnNote = (note, ...omission) =>
+      onNote(files.length === 1 || note.startsWith(name) ? note : `${name}: ${note}`, ...omission);
+    for await (const { records, position } of readBatches({ ...source, encoding: how.encoding, onNote: inFile })) {
       yield { records, position: before + position };
     }
     before += size;

@@ -23,31 +23,31 @@ export default class NodeStart extends BaseCommand {
   ];
   static override flags = nodeFlags;
 
-  private voice: NodeReporter | undefined;
+  private reporter: NodeReporter | undefined;
 
   async run(): Promise<void> {
     // Errors in the flags are reported in this format too.
-    this.voice = await jsonReporter({ logFormat: process.env['DCACHE_LOG_FORMAT'] });
+    this.reporter = await jsonReporter({ logFormat: process.env['DCACHE_LOG_FORMAT'] });
     const { flags } = await this.parse(NodeStart);
     const options = withWorkerOptions(await nodeOptions(flags));
-    this.voice = await jsonReporter(options);
+    this.reporter = await jsonReporter(options);
     // Standard output is reserved for the log.
-    const say = (line: string): void => {
+    const print = (line: string): void => {
       const whole = reaching(line);
-      if (this.voice !== undefined) this.voice.say(whole);
+      if (this.reporter !== undefined) this.reporter.print(whole);
       else if (!this.jsonEnabled()) standardWriter(2).write(`${whole}\n`);
     };
     const isSupervisor = (options.workers ?? 1) > 1 && options.worker === undefined;
-    if (isSupervisor) process.exitCode = await runMachine(options, this.argv, say);
-    else if ((await runNode(options, say)) === 'to-restart') process.exitCode = EXIT_RESTART;
-    await this.voice?.close();
+    if (isSupervisor) process.exitCode = await runMachine(options, this.argv, print);
+    else if ((await runNode(options, print)) === 'to-restart') process.exitCode = EXIT_RESTART;
+    await this.reporter?.close();
   }
 
   protected override async catch(error: Error): Promise<never> {
-    if (this.voice === undefined || this.jsonEnabled()) return this.exit(reportServerFailure(error, this.argv));
+    if (this.reporter === undefined || this.jsonEnabled()) return this.exit(reportServerFailure(error, this.argv));
     const failure = asFailure(error);
-    this.voice.complain(failure);
-    await this.voice.close();
+    this.reporter.complain(failure);
+    await this.reporter.close();
     return this.exit(exitCodeOf(failure));
   }
 }

@@ -107,7 +107,7 @@ export default class TlsInit extends BaseCommand {
       );
     }
     replaceFiles(...files);
-    this.log(told(dir, holders));
+    this.log(describeFiles(dir, holders));
     return { dir, authority: join(dir, `${AUTHORITY}.pem`), certificates: holders };
   }
 }
@@ -185,7 +185,7 @@ function filesOf(dir: string, name: string, { cert, key }: CertificateAndKey): F
   ];
 }
 
-function told(dir: string, holders: readonly Holder[]): string {
+function describeFiles(dir: string, holders: readonly Holder[]): string {
   const [node] = holders.filter(({ isNode }) => isNode);
   const [client] = holders.filter(({ isNode }) => !isNode);
   const file = (name: string): string => quoted(resolve(dir, `${name}.pem`));

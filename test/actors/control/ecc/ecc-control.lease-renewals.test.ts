@@ -50,10 +50,10 @@ test.each<[string, Partial<HeartbeatReply>]>([
   ['a group that the lease is not for', { exceptGroups: [2] }],
   ['another life of the node', { incarnation: 8 as Incarnation }],
   ['no lease', { leaseMs: 0 }],
-])('an answer with %s goes at once, in place of one that waits', (_, news) => {
+])('an answer with %s goes at once, in place of one that waits', (_, keyEvents) => {
   nowMs = 100;
   renewals.answer(2, { ...RENEWAL, sequence: 2 });
-  renewals.answer(2, { ...RENEWAL, ...news, sequence: 3 });
+  renewals.answer(2, { ...RENEWAL, ...keyEvents, sequence: 3 });
   renewals.onRaftSends();
   expect(sent.slice(1)).toEqual([{ to: 2, sequence: 3 }]);
 });

@@ -70,7 +70,7 @@ test('who is away for too long votes no more until it is back (I16)', async () =
 
   cluster.silent.clear();
   // This transport has no handshakes.
-  for (const { control } of lost) leader.control.admitPeer(control.speaker());
+  for (const { control } of lost) leader.control.admitPeer(control.nodeIdentity());
   await cluster.until('all vote again', () => leader.view?.voters.length === 5);
   await cluster.scheduler.advance(2 * waitMs);
   expect(leader.view?.voters).toEqual([1, 2, 3, 4, 5]);

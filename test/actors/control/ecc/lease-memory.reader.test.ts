@@ -55,7 +55,7 @@ test('a grant that was looked at while it counted holds when a newer one does no
   lease.onMapApplied(3);
   nowMs = 1_300;
   grant = { leaseEndMs: 1_800, leaseMapIndex: 3, exceptGroups: [] };
-  lease.look();
+  lease.check();
   grant = { leaseEndMs: 1_900, leaseMapIndex: 5, exceptGroups: [] };
   nowMs = 1_600;
   lease.onMapApplied(4);
@@ -64,9 +64,9 @@ test('a grant that was looked at while it counted holds when a newer one does no
 
 test('a group that a grant leaves out keeps what it had', () => {
   grant = { leaseEndMs: 1_500, leaseMapIndex: 0, exceptGroups: [] };
-  lease.look();
+  lease.check();
   grant = { leaseEndMs: 1_700, leaseMapIndex: 0, exceptGroups: [3] };
-  lease.look();
+  lease.check();
   grant = { leaseEndMs: 1_900, leaseMapIndex: 0, exceptGroups: [3, 40] };
   nowMs = 1_499;
   expect([0, 3, 40].map((group) => lease.isHeldFor(group))).toEqual([true, true, true]);

@@ -3,10 +3,10 @@ import { ClusterIdentity } from '../../../../src/actors/control/membership/clust
 import type { RaftId } from '../../../../src/base/ids.js';
 import { encodeMemberCommand } from '../../../../src/cluster/membership/member-codec.js';
 import type { Entry } from '../../../../src/raft/types.js';
-import { CLUSTER, member, OTHER_CLUSTER, speaker } from '../../../cluster/some-members.js';
+import { CLUSTER, member, OTHER_CLUSTER, nodeIdentity } from '../../../cluster/some-members.js';
 import { MemoryRaftLog } from '../../../raft/memory-raft-log.js';
 
-const self = speaker('n1');
+const self = nodeIdentity('n1');
 const founding = (index: number, clusterId = CLUSTER): Entry => {
   const data = encodeMemberCommand({ type: 'found', clusterId, founders: [member(1)] });
   return { term: 1, index, type: 'normal', data };
@@ -25,18 +25,18 @@ const takeFoundersPlace = (): void => identity.takePlace({ type: 'found', raftId
 
 test('a fresh folder has no place', () => {
   expect([identity.raftId, identity.clusterId]).toEqual([0, undefined]);
-  expect(identity.speaker()).toMatchObject({ nodeId: 'n1', raftId: 0, clusterId: '' });
+  expect(identity.nodeIdentity()).toMatchObject({ nodeId: 'n1', raftId: 0, clusterId: '' });
 });
 
 test('a founder keeps its raft id and the first voters, and belongs to no cluster yet', () => {
   takeFoundersPlace();
-  expect(identity.speaker()).toMatchObject({ raftId: 2, clusterId: '' });
+  expect(identity.nodeIdentity()).toMatchObject({ raftId: 2, clusterId: '' });
   expect(log.initialState().confState.voters).toEqual([1, 2, 3]);
 });
 
 test('a node that joins belongs to its cluster from the start', () => {
   identity.takePlace({ type: 'joined', raftId: 4 as RaftId, founders: [1, 2, 3], clusterId: CLUSTER });
-  expect(identity.speaker()).toMatchObject({ raftId: 4, clusterId: CLUSTER });
+  expect(identity.nodeIdentity()).toMatchObject({ raftId: 4, clusterId: CLUSTER });
 });
 
 test('the founding entry alone binds nobody: it may still be overwritten', () => {

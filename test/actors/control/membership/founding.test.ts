@@ -6,7 +6,7 @@ import { DcacheError, UnsafeAddress } from '../../../../src/base/errors.js';
 import type { RaftId } from '../../../../src/base/ids.js';
 import { Prng } from '../../../../src/base/prng.js';
 import type { NodeIdentity } from '../../../../src/cluster/membership/node-identity.js';
-import { CLUSTER, speaker, THREE } from '../../../cluster/some-members.js';
+import { CLUSTER, nodeIdentity, THREE } from '../../../cluster/some-members.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
 
 const ADMITTED: JoinAnswer = { type: 'admitted', raftId: 4 as RaftId, clusterId: CLUSTER, founders: [1, 2, 3] };
@@ -34,7 +34,7 @@ function answer<T>(scripted: T | DcacheError | undefined): Promise<T> {
 }
 
 const [N2, N3] = ['127.0.0.1:7202', '127.0.0.1:7203'];
-const aMember = (nodeId: string): NodeIdentity => speaker(nodeId, { raftId: 2, clusterId: CLUSTER });
+const aMember = (nodeId: string): NodeIdentity => nodeIdentity(nodeId, { raftId: 2, clusterId: CLUSTER });
 
 let scheduler: VirtualScheduler;
 let peers: ScriptedPeers;
@@ -47,12 +47,12 @@ beforeEach(() => {
   peers = new ScriptedPeers();
   places = [];
   progress = [];
-  const self = speaker('n1');
+  const self = nodeIdentity('n1');
   const unused = (): never => {
     throw new Error('a node without a place has nobody to send to');
   };
   founding = new Founding({
-    speaker: () => self,
+    nodeIdentity: () => self,
     founders: THREE,
     replaces: true,
     transport: {
@@ -66,7 +66,7 @@ beforeEach(() => {
     },
     scheduler,
     prng: new Prng(1),
-    onPlace: (place) => places.push(place),
+    onEnrollment: (place) => places.push(place),
     onProgress: (obstacle) => progress.push(obstacle),
     onFailure: (error) => {
       throw error;
@@ -93,7 +93,7 @@ test('asks again, round after round, until a majority is there; then founds', as
   expect(progress.length).toBeGreaterThanOrEqual(2);
   expect(new Set(progress)).toEqual(new Set([undefined]));
 
-  peers.hellos.set(N2, speaker('n2'));
+  peers.hellos.set(N2, nodeIdentity('n2'));
   await scheduler.advance(600);
   expect(places).toEqual([{ type: 'found', raftId: 1, founders: [1, 2, 3] }]);
   expect(founding.present).toEqual(['n1', 'n2']);
@@ -152,7 +152,7 @@ test('an admission to a cluster without a proper name is not taken', async () =>
 test('once stopped it asks nobody and takes no place', async () => {
   founding.start();
   founding.stop();
-  peers.hellos.set(N2, speaker('n2'));
+  peers.hellos.set(N2, nodeIdentity('n2'));
   await scheduler.advance(2_000);
   expect([places, progress]).toEqual([[], []]);
 });

@@ -5,9 +5,9 @@ import { DcacheError } from '../../../../src/base/errors.js';
 import type { RaftId } from '../../../../src/base/ids.js';
 import { LIMITS } from '../../../../src/base/limits.js';
 import type { NodeIdentity } from '../../../../src/cluster/membership/node-identity.js';
-import { CLUSTER, speaker } from '../../../cluster/some-members.js';
+import { CLUSTER, nodeIdentity } from '../../../cluster/some-members.js';
 
-const asking = speaker('n4', { controlAddress: '10.0.0.4:7204', raftId: 0 });
+const asking = nodeIdentity('n4', { controlAddress: '10.0.0.4:7204', raftId: 0 });
 const later = { ...asking, incarnation: asking.incarnation + 1 };
 
 /** A leader whose hellos are answered by hand, and which admits everybody. */
@@ -68,7 +68,7 @@ describe('who asks for a place', () => {
 
   test('is told whose address it gives as its own', async () => {
     const answer = desk.ask(asking, false);
-    hellos[0]?.answer(speaker('n2', { controlAddress: asking.controlAddress, raftId: 2 }));
+    hellos[0]?.answer(nodeIdentity('n2', { controlAddress: asking.controlAddress, raftId: 2 }));
     await expect(answer).rejects.toMatchObject({
       code: 'NODE_ID_IN_USE',
       message: 'n4 advertises the control address 10.0.0.4:7204, which belongs to n2: give each node its own address',
@@ -109,7 +109,7 @@ describe('requests that meet', () => {
   });
 
   test('nodes of different names do not wait for each other, unless they are more than a cluster has', async () => {
-    const answers = Array.from({ length: LIMITS.maxNodes }, (_, i) => desk.ask(speaker(`a${i}`), false));
+    const answers = Array.from({ length: LIMITS.maxNodes }, (_, i) => desk.ask(nodeIdentity(`a${i}`), false));
     await expect(desk.ask(asking, false)).rejects.toMatchObject({
       code: 'OVERLOADED',
       message: expect.stringContaining('requests of other nodes') as string,

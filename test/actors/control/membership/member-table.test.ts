@@ -3,7 +3,7 @@ import { MemberTable } from '../../../../src/actors/control/membership/member-ta
 import { PeerBook } from '../../../../src/actors/control/membership/peer-gate.js';
 import { encodeMemberCommand } from '../../../../src/cluster/membership/member-codec.js';
 import type { MemberCommand } from '../../../../src/cluster/membership/members.js';
-import { CLUSTER, member, OTHER_CLUSTER, speaker, THREE } from '../../../cluster/some-members.js';
+import { CLUSTER, member, OTHER_CLUSTER, nodeIdentity, THREE } from '../../../cluster/some-members.js';
 
 let members: MemberTable;
 let book: PeerBook;
@@ -24,7 +24,7 @@ test('before anything is known the founders are looked for', () => {
 
 test('where a member says that it is counts more than where the log has it, until the log has it there as well', () => {
   apply({ type: 'found', clusterId: CLUSTER, founders: [member(1), member(2), member(3)] });
-  const moved = speaker('n2', { raftId: 2, clusterId: CLUSTER, controlAddress: '10.0.0.2:7202' });
+  const moved = nodeIdentity('n2', { raftId: 2, clusterId: CLUSTER, controlAddress: '10.0.0.2:7202' });
   expect(book.onPeerIdentity(moved)).toBe(true);
   expect(book.onPeerIdentity(moved)).toBe(false);
   expect(addresses()).toEqual(['10.0.0.2:7202', '127.0.0.1:7203']);
@@ -37,7 +37,7 @@ test('where a member says that it is counts more than where the log has it, unti
 
 test('a node of another name does not take the place of a member', () => {
   apply({ type: 'found', clusterId: CLUSTER, founders: [member(1), member(2), member(3)] });
-  expect(book.onPeerIdentity(speaker('n9', { raftId: 2, clusterId: OTHER_CLUSTER, controlAddress: 'h:1' }))).toBe(
+  expect(book.onPeerIdentity(nodeIdentity('n9', { raftId: 2, clusterId: OTHER_CLUSTER, controlAddress: 'h:1' }))).toBe(
     false,
   );
 });

@@ -1,6 +1,6 @@
 /** Tests a leader change between the membership changes that remove the workers of a machine. */
 import { expect, test } from 'vitest';
-import { speaker } from '../../../cluster/some-members.js';
+import { nodeIdentity } from '../../../cluster/some-members.js';
 import { LoneLeader } from '../lone-leader.js';
 
 test('a removal that loses its leader after one worker keeps the machine a member, and can be repeated', async () => {
@@ -10,7 +10,10 @@ test('a removal that loses its leader after one worker keeps the machine a membe
   await node.lead();
   await Promise.all([membership.expect('n4'), scheduler.settle()]);
   for (const nodeId of ['n4', 'n4-w2', 'n4-w3'])
-    await Promise.all([membership.admit(speaker(nodeId, { machine: 'n4', workers: 3 }), false), scheduler.settle()]);
+    await Promise.all([
+      membership.admit(nodeIdentity(nodeId, { machine: 'n4', workers: 3 }), false),
+      scheduler.settle(),
+    ]);
 
   // Raft accepts the second change only once the first has been applied.
   node.appliesAtOnce = false;

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { CLUSTER, member, speaker } from '../../../cluster/some-members.js';
+import { CLUSTER, member, nodeIdentity } from '../../../cluster/some-members.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../../src/cluster/cluster-version.js';
 import type { NodeIdentity } from '../../../../src/cluster/membership/node-identity.js';
 import { LoneLeader } from '../lone-leader.js';
@@ -19,7 +19,7 @@ async function settled<T>(change: Promise<T>): Promise<T | { readonly code: stri
   return outcome;
 }
 
-const newcomer = speaker('n4', { controlAddress: '127.0.0.1:7204', clientAddress: '127.0.0.1:7104' });
+const newcomer = nodeIdentity('n4', { controlAddress: '127.0.0.1:7204', clientAddress: '127.0.0.1:7104' });
 
 describe('the version of the cluster', () => {
   const backoff = async (): Promise<void> => {
@@ -30,17 +30,17 @@ describe('the version of the cluster', () => {
   test('rises once every member has introduced itself with a release that knows the next', async () => {
     node = new LoneLeader();
     await node.lead([member(1), member(2)]);
-    node.membership.onPeerIdentity(speaker('n1', { raftId: 1 }));
-    node.membership.onPeerIdentity(speaker('n2', { raftId: 2, newestVersion: 1 }));
+    node.membership.onPeerIdentity(nodeIdentity('n1', { raftId: 1 }));
+    node.membership.onPeerIdentity(nodeIdentity('n2', { raftId: 2, newestVersion: 1 }));
     await backoff();
     expect(node.members.version).toBe(1);
-    node.membership.onPeerIdentity(speaker('n2', { raftId: 2 }));
+    node.membership.onPeerIdentity(nodeIdentity('n2', { raftId: 2 }));
     await backoff();
     expect(node.members.version).toBe(NEWEST_CLUSTER_VERSION);
   });
 
   test('does not rise while a node is given a place that may not know it, nor is one let in after it was asked to', async () => {
-    node.membership.onPeerIdentity(speaker('n1', { raftId: 1 }));
+    node.membership.onPeerIdentity(nodeIdentity('n1', { raftId: 1 }));
     await settled(node.membership.expect('n4'));
     const old = { ...newcomer, newestVersion: 1 };
     const admission = node.membership.admit(old, false);
@@ -75,13 +75,13 @@ describe('a node that asks for a place', () => {
   });
 
   test('under the name of a node that is up is turned away', async () => {
-    expect(await settled(node.membership.admit(speaker('n1'), false))).toMatchObject({ code: 'NODE_ID_IN_USE' });
+    expect(await settled(node.membership.admit(nodeIdentity('n1'), false))).toMatchObject({ code: 'NODE_ID_IN_USE' });
   });
 
   test('is admitted from another address where the founder of its name was never there', async () => {
     node = new LoneLeader();
     await node.lead([member(1), { ...member(2), clientAddress: '' }, member(3)]);
-    const elsewhere = (nodeId: string): NodeIdentity => speaker(nodeId, { controlAddress: '10.0.0.9:7201' });
+    const elsewhere = (nodeId: string): NodeIdentity => nodeIdentity(nodeId, { controlAddress: '10.0.0.9:7201' });
     expect(await settled(node.membership.admit(elsewhere('n2'), false))).toMatchObject({ type: 'admitted' });
     expect(await settled(node.membership.admit(elsewhere('n3'), false))).toMatchObject({ code: 'NODE_ID_IN_USE' });
   });
@@ -190,7 +190,7 @@ describe('expecting a node', () => {
 
 test('an address that a member tells is written down, once', async () => {
   node.membership.onPeerIdentity(
-    speaker('n1', { raftId: 1, clientAddress: '10.0.0.1:7101', controlAddress: '127.0.0.1:7201' }),
+    nodeIdentity('n1', { raftId: 1, clientAddress: '10.0.0.1:7101', controlAddress: '127.0.0.1:7201' }),
   );
   const tick = async (): Promise<void> => {
     for (let i = 0; i < 5; i++) node.membership.onTick();
@@ -208,7 +208,7 @@ test('addresses that several members tell are written down together', async () =
   await settled(node.membership.admit(newcomer, false));
   const told = { clientAddress: '10.0.0.1:7101', dataAddress: '10.0.0.1:7301' };
   for (const { nodeId, raftId, controlAddress } of node.members.list) {
-    node.membership.onPeerIdentity(speaker(nodeId, { raftId, controlAddress, ...told }));
+    node.membership.onPeerIdentity(nodeIdentity(nodeId, { raftId, controlAddress, ...told }));
   }
   for (let i = 0; i < 5; i++) node.membership.onTick();
   await node.scheduler.settle();
@@ -223,20 +223,20 @@ test('a change that is not in force when leadership is lost is unknown', async (
 });
 
 test('a copy of a node that is up is not listened to, and a node that has moved is', () => {
-  const original = speaker('n2', { raftId: 2, clusterId: CLUSTER });
+  const original = nodeIdentity('n2', { raftId: 2, clusterId: CLUSTER });
   node.membership.onPeerIdentity(original);
   node.connected.set(2, original.controlAddress);
-  const elsewhere = speaker('n2', { raftId: 2, clusterId: CLUSTER, controlAddress: '10.0.0.9:7201' });
+  const elsewhere = nodeIdentity('n2', { raftId: 2, clusterId: CLUSTER, controlAddress: '10.0.0.9:7201' });
   expect(() => node.membership.onPeerIdentity(elsewhere)).toThrow(/is running at 127.0.0.1:7201/);
   node.connected.delete(2);
   expect(() => node.membership.onPeerIdentity(elsewhere)).not.toThrow();
 });
 
 test('a node that has moved is listened to also by who is connected with it there already', () => {
-  node.membership.onPeerIdentity(speaker('n2', { raftId: 2, clusterId: CLUSTER }));
+  node.membership.onPeerIdentity(nodeIdentity('n2', { raftId: 2, clusterId: CLUSTER }));
   const controlAddress = '10.0.0.9:7201';
   node.connected.set(2, controlAddress);
-  const moved = speaker('n2', { raftId: 2, clusterId: CLUSTER, controlAddress });
+  const moved = nodeIdentity('n2', { raftId: 2, clusterId: CLUSTER, controlAddress });
   expect(() => node.membership.onPeerIdentity(moved)).not.toThrow();
 });
 
@@ -251,7 +251,7 @@ test('nothing is proposed behind a founding that is not committed', async () => 
 
 describe('a machine with workers', () => {
   const admit = (nodeId: string, machine: string, workers: number, incarnation = 1): Promise<unknown> =>
-    settled(node.membership.admit(speaker(nodeId, { machine, workers, incarnation }), false));
+    settled(node.membership.admit(nodeIdentity(nodeId, { machine, workers, incarnation }), false));
 
   beforeEach(async () => {
     await settled(node.membership.expect('n4'));

@@ -78,7 +78,7 @@ test('one that is up is kept out of its groups from then on, and removed when it
   await scheduler.settle();
   expect([removals.length, isKeptOut()]).toEqual([0, true]);
   await scheduler.advance(TIMINGS.heartbeatTimeoutMs);
-  office.look();
+  office.check();
   await scheduler.settle();
   expect([removals.length, isKeptOut()]).toEqual([1, true]);
   removals[0]?.done();
@@ -115,7 +115,7 @@ test('ten seconds are enough, and a node that is needed stays', async () => {
   for (let seconds = 0; seconds < 10; seconds += 0.1) {
     hearAll();
     await scheduler.advance(100);
-    office.look();
+    office.check();
   }
   expect(await removal).toMatchObject({ code: 'DEADLINE_EXCEEDED' });
   expect([removals.length, isKeptOut()]).toEqual([0, false]);
@@ -141,7 +141,7 @@ describe('where others have room', () => {
     await scheduler.settle();
     expect([removals.length, isEmptied(), isKeptOut()]).toEqual([0, true, false]);
     map = EMPTIED;
-    office.look();
+    office.check();
     await scheduler.settle();
     removals[0]?.done();
     await removal;
@@ -164,7 +164,7 @@ describe('where others have room', () => {
     for (let tenths = 0; tenths < 100; tenths++) {
       await scheduler.advance(100);
       hearAll(6);
-      office.look();
+      office.check();
     }
     expect(isKeptOut()).toBe(false);
   });
@@ -174,12 +174,12 @@ describe('where others have room', () => {
     for (let tenths = 0; tenths < 29; tenths++) {
       await scheduler.advance(100);
       hearAll(6);
-      office.look();
+      office.check();
     }
     expect(isKeptOut()).toBe(false);
     await scheduler.advance(100);
     hearAll(6);
-    office.look();
+    office.check();
     expect(isKeptOut()).toBe(true);
   });
 });
@@ -203,7 +203,7 @@ describe('a machine with workers', () => {
   test('stays whole if the others cannot serve without it', async () => {
     hearAll();
     await expect(office.drain(nodeId, remove, [third, fourth])).rejects.toMatchObject({ code: 'NOT_ENOUGH_NODES' });
-    office.look();
+    office.check();
     const { emptying, removing } = monitor.observations(scheduler.nowMs());
     expect([...removals, ...emptying, ...removing]).toEqual([]);
   });

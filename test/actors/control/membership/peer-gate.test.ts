@@ -7,7 +7,7 @@ import { PEER_PROTOCOL, type NodeIdentity } from '../../../../src/cluster/member
 
 const CLUSTER = '0123456789abcdef0123456789abcdef';
 
-function speaker(nodeId: string, changed: Partial<NodeIdentity> = {}): NodeIdentity {
+function nodeIdentity(nodeId: string, changed: Partial<NodeIdentity> = {}): NodeIdentity {
   const addresses = { controlAddress: 'h:1', clientAddress: 'h:2', httpAddress: '', dataAddress: '' };
   const common = {
     raftId: 0,
@@ -37,27 +37,27 @@ beforeEach(() => {
 });
 
 describe('while a cluster is founded', () => {
-  const self = speaker('n2', { raftId: 2 });
+  const self = nodeIdentity('n2', { raftId: 2 });
 
   test('newcomers and founders are listened to', () => {
-    expect(() => gate.admit(self, speaker('n1'))).not.toThrow();
-    expect(() => gate.admit(self, speaker('n1', { raftId: 1 }))).not.toThrow();
+    expect(() => gate.admit(self, nodeIdentity('n1'))).not.toThrow();
+    expect(() => gate.admit(self, nodeIdentity('n1', { raftId: 1 }))).not.toThrow();
   });
 
   test('a founder that comes back empty is turned away: it may have voted', () => {
-    gate.admit(self, speaker('n1', { raftId: 1 }));
-    expect(() => gate.admit(self, speaker('n1', { incarnation: 8 }))).toThrow(/has since lost its disk;/);
+    gate.admit(self, nodeIdentity('n1', { raftId: 1 }));
+    expect(() => gate.admit(self, nodeIdentity('n1', { incarnation: 8 }))).toThrow(/has since lost its disk;/);
   });
 
   test('a founder that comes back with its disk goes on', () => {
-    gate.admit(self, speaker('n1', { raftId: 1 }));
-    expect(() => gate.admit(self, speaker('n1', { raftId: 1, incarnation: 8 }))).not.toThrow();
+    gate.admit(self, nodeIdentity('n1', { raftId: 1 }));
+    expect(() => gate.admit(self, nodeIdentity('n1', { raftId: 1, incarnation: 8 }))).not.toThrow();
   });
 });
 
 test('a founder without a cluster listens to members of one only if it has found them by itself', () => {
-  const self = speaker('n3', { raftId: 3 });
-  const stranger = speaker('n1', { raftId: 1, clusterId: CLUSTER });
+  const self = nodeIdentity('n3', { raftId: 3 });
+  const stranger = nodeIdentity('n1', { raftId: 1, clusterId: CLUSTER });
   expect(() => gate.admit(self, stranger)).toThrow(/n1 of cluster \w+ is not one of its initial members/);
   found.add(stranger.incarnation);
   expect(() => gate.admit(self, stranger)).not.toThrow();
@@ -67,21 +67,21 @@ test('a founder without a cluster listens to members of one only if it has found
 });
 
 test('a member of another cluster that has called does not keep the founder of its name away', () => {
-  const self = speaker('n3');
-  expect(() => gate.admit(self, speaker('n1', { raftId: 1, clusterId: CLUSTER }))).not.toThrow();
-  expect(() => gate.admit(self, speaker('n1', { incarnation: 8 }))).not.toThrow();
+  const self = nodeIdentity('n3');
+  expect(() => gate.admit(self, nodeIdentity('n1', { raftId: 1, clusterId: CLUSTER }))).not.toThrow();
+  expect(() => gate.admit(self, nodeIdentity('n1', { incarnation: 8 }))).not.toThrow();
 });
 
 test('once there is a cluster, a founder that comes back empty may ask to join', () => {
-  gate.admit(speaker('n2', { raftId: 2 }), speaker('n1', { raftId: 1 }));
-  const self = speaker('n2', { raftId: 2, clusterId: CLUSTER });
-  expect(() => gate.admit(self, speaker('n1', { incarnation: 8 }))).not.toThrow();
+  gate.admit(nodeIdentity('n2', { raftId: 2 }), nodeIdentity('n1', { raftId: 1 }));
+  const self = nodeIdentity('n2', { raftId: 2, clusterId: CLUSTER });
+  expect(() => gate.admit(self, nodeIdentity('n1', { incarnation: 8 }))).not.toThrow();
 });
 
 test('a speaker of another cluster, mode or protocol is told why it is not listened to', () => {
-  const self = speaker('n2', { raftId: 2, clusterId: CLUSTER });
+  const self = nodeIdentity('n2', { raftId: 2, clusterId: CLUSTER });
   const other = CLUSTER.replaceAll('0', 'f');
-  expect(() => gate.admit(self, speaker('n1', { raftId: 1, clusterId: other }))).toThrow(/belongs to cluster/);
-  expect(() => gate.admit(self, speaker('n1', { mode: 'ecc' }))).toThrow(/--mode/);
-  expect(() => gate.admit(self, speaker('n1', { protocol: PEER_PROTOCOL + 1 }))).toThrow(/same version/);
+  expect(() => gate.admit(self, nodeIdentity('n1', { raftId: 1, clusterId: other }))).toThrow(/belongs to cluster/);
+  expect(() => gate.admit(self, nodeIdentity('n1', { mode: 'ecc' }))).toThrow(/--mode/);
+  expect(() => gate.admit(self, nodeIdentity('n1', { protocol: PEER_PROTOCOL + 1 }))).toThrow(/same version/);
 });

@@ -19,39 +19,39 @@ const heartbeat = (to: number): PeerMessage => ({ type: 'heartbeat', to, from: 1
 
 let scheduler: VirtualScheduler;
 let late: PeerMessage[];
-let news: CommitNotices;
+let notices: CommitNotices;
 beforeEach(() => {
   scheduler = new VirtualScheduler();
   late = [];
-  news = new CommitNotices(scheduler, (messages) => late.push(...messages));
+  notices = new CommitNotices(scheduler, (messages) => late.push(...messages));
 });
 
 test('an Append with entries takes the place of one that only tells the commit index', async () => {
-  expect(news.take([append(2, 7), append(3, 7)])).toEqual([]);
-  expect(news.take([append(2, 7, [entry])])).toEqual([append(2, 7, [entry])]);
+  expect(notices.take([append(2, 7), append(3, 7)])).toEqual([]);
+  expect(notices.take([append(2, 7, [entry])])).toEqual([append(2, 7, [entry])]);
   await scheduler.advance(LONG_MS);
   expect(late).toEqual([append(3, 7)]);
 });
 
 test('without one the newest news leaves by itself, a few milliseconds later', async () => {
-  news.take([append(2, 7)]);
-  news.take([append(2, 8)]);
+  notices.take([append(2, 7)]);
+  notices.take([append(2, 8)]);
   await scheduler.advance(LONG_MS);
   expect(late).toEqual([append(2, 8)]);
-  news.take([append(2, 9)]);
+  notices.take([append(2, 9)]);
   await scheduler.advance(LONG_MS);
   expect(late).toEqual([append(2, 8), append(2, 9)]);
 });
 
 test('anything else to the same peer comes behind what was held for it', () => {
-  news.take([append(2, 7), append(3, 7)]);
-  expect(news.take([heartbeat(2)])).toEqual([append(2, 7), heartbeat(2)]);
-  expect(news.take([heartbeat(2)])).toEqual([heartbeat(2)]);
+  notices.take([append(2, 7), append(3, 7)]);
+  expect(notices.take([heartbeat(2)])).toEqual([append(2, 7), heartbeat(2)]);
+  expect(notices.take([heartbeat(2)])).toEqual([heartbeat(2)]);
 });
 
 test('nothing is sent any more once it is stopped', async () => {
-  news.take([append(2, 7)]);
-  news.stop();
+  notices.take([append(2, 7)]);
+  notices.stop();
   await scheduler.advance(LONG_MS);
   expect(late).toEqual([]);
 });

@@ -70,7 +70,7 @@ describe('with always', () => {
 
   test('the journal stays about as long as what a node holds, and images and journal have the last of all', async () => {
     const cluster = await clusterWith('always');
-    Object.assign(cluster.diskRules, { fileBytes: 200_000, leastJournalBytes: 400_000 });
+    Object.assign(cluster.diskRules, { fileBytes: 200_000, minJournalBytes: 400_000 });
     for (const letter of 'abcdefghijkl') await fill(cluster, letter);
     await cluster.scheduler.advance(2_000);
     const { side, values } = cluster.node(1);
@@ -82,7 +82,7 @@ describe('with always', () => {
 
   test('the journal keeps its files until the image that takes their place has its name', async () => {
     const cluster = await clusterWith('always');
-    Object.assign(cluster.diskRules, { fileBytes: 200_000, leastJournalBytes: 400_000 });
+    Object.assign(cluster.diskRules, { fileBytes: 200_000, minJournalBytes: 400_000 });
     await fill(cluster, 'a');
     await cluster.scheduler.advance(2_000);
     const naming = cluster.nodes.map(({ disk }) =>
@@ -309,7 +309,7 @@ describe('a disk that hangs', () => {
 
 test('the space that journal files take in advance counts towards the bound of the journal', async () => {
   const cluster = await clusterWith('always');
-  Object.assign(cluster.diskRules, { preallocatedBytes: 1_000_000, leastJournalBytes: 3_500_000 });
+  Object.assign(cluster.diskRules, { preallocatedBytes: 1_000_000, minJournalBytes: 3_500_000 });
   for (let start = 0; start < 8; start++) {
     await cutPower(cluster, 'resume');
     await cluster.scheduler.advance(1_000);

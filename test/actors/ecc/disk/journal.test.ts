@@ -19,9 +19,9 @@ async function pauseMs(partitions: number, lateMs: number): Promise<number> {
   const onFlushed = (groups: ReadonlySet<number>): void => {
     if (groups.size > 0 && flushedAtMs.push(scheduler.nowMs()) === 1) logs.slice(0, 1).forEach(write);
   };
-  const parts = { life: 1 as Incarnation, m: 1, disk, rules: DISK_RULES, scheduler, onFlushed };
+  const parts = { incarnation: 1 as Incarnation, m: 1, disk, rules: DISK_RULES, scheduler, onFlushed };
   const journal = new Journal(
-    { ...parts, isTold: () => true, onFailure: () => expect.fail('the disk works') },
+    { ...parts, reportsFlushes: () => true, onFailure: () => expect.fail('the disk works') },
     'always',
     1,
   );

@@ -1,14 +1,14 @@
 /** A fake primary on a real store. The test decides when its log commits. */
 import { ValuePacker } from '../../../../src/compression/value-packer.js';
 import type { Pressure } from '../../../../src/replication/node-memory.js';
-import type { LedPartition } from '../../../../src/actors/ecc/replica.js';
+import type { PrimaryPartition } from '../../../../src/actors/ecc/replica.js';
 import { seedOfCluster, SipKeyHash } from '../../../../src/store/index/key-hash.js';
 import type { LocationCommands } from '../../../../src/store/segments/location-commands.js';
 import type { PartitionStore } from '../../../../src/store/segments/partition-store.js';
 import { SegmentStore } from '../../../../src/store/segments/segment-store.js';
 import { type Note, Notes } from '../../../../src/replication/notes.js';
 
-export class FakePartition implements LedPartition {
+export class FakePartition implements PrimaryPartition {
   readonly delaysResync = false;
   readonly notes = new Notes();
   readonly store: SegmentStore;
@@ -25,9 +25,9 @@ export class FakePartition implements LedPartition {
     deniedBytes: 0,
     consumerReserveBytes: 0,
     isMemberShort: false,
-    isCalledOn: false,
+    isAskedToReclaim: false,
     claimDeadBytes: () => 0,
-    mayBeCalledOn: false,
+    mayBeAskedToReclaim: false,
     onHelped: (): void => undefined,
     heardAtMs: -Infinity,
     asked: [] as number[],

@@ -16,7 +16,7 @@ test.each([
     vi.spyOn(store.cap, 'frees').mockReturnValue(false);
     vi.spyOn(store.cap, 'isShared').mockReturnValue(true);
     const onHelped = vi.spyOn(memory, 'onHelped');
-    memory.isCalledOn = true;
+    memory.isAskedToReclaim = true;
     memory.heardAtMs = 0;
     served.service.upkeep.relieveMembers(1_024);
     expect(served.rebuilds).toEqual([]);

@@ -70,7 +70,7 @@ class Led {
         newStore: () => new RecordedStore(state, { packer }),
         sums: new KeptSums(() => ({ heldBytes: 0, promisedBytes: 0 })),
       },
-      { epoch: 1, backups: [BACKUP], learners: [], holder: 'a' as NodeId, versionFloor: 1_000_000 },
+      { epoch: 1, replicas: [BACKUP], learners: [], holder: 'a' as NodeId, versionFloor: 1_000_000 },
     ));
     const scheduler = new VirtualScheduler();
     const ignore = (): undefined => undefined;
@@ -98,7 +98,7 @@ class Led {
         rebuild: () => Promise.reject(new Error('nothing is elsewhere')),
       },
       clock: { timeMs: () => this.nowMs, maybeLogTime: () => false },
-      isHindered: () => takesGeneralWay,
+      isImpaired: () => takesGeneralWay,
       shortage: () => void this.general++,
     });
     this.endTurn();

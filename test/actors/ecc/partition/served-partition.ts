@@ -134,7 +134,7 @@ export class ServedPartition {
       largestWriteBytes: () => 10_000_000,
       onMemoryFreed: () => undefined,
       onRefused: () => undefined,
-      isHindered: () => this.takesGeneralWay || this.shortage !== undefined || this.needed.length > 0,
+      isImpaired: () => this.takesGeneralWay || this.shortage !== undefined || this.needed.length > 0,
       shortage: () => this.shortage,
       onChanged: () => this.changes++,
       giveBack: (pending) => this.givenBack.push(pending),

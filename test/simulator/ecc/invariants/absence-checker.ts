@@ -12,7 +12,7 @@ import { Silences } from '../../silences.js';
 import type { MapChange } from './map-checker.js';
 
 /** More than a leader's clock may be ahead. */
-const MOST_DRIFT = 1.1;
+const MAX_DRIFT = 1.1;
 
 /** Covers the election timeout for which a follower counts as active, and the commit of an exchange. */
 const ACTIVE_WITHIN_MS = 1_000;
@@ -59,11 +59,11 @@ export class AbsenceChecker {
    * one has overtaken: its node may have ended since.
    */
   onHeartbeat(host: string, { nodeId, incarnation, sequence, answeredIn }: Heartbeat): void {
-    const lives = this.sequences.get(`${answeredIn} ${nodeId}`) ?? new Map<number, number>();
-    this.sequences.set(`${answeredIn} ${nodeId}`, lives);
-    const isOfEarlierLife = lives.has(incarnation) && [...lives.keys()].at(-1) !== incarnation;
-    if (isOfEarlierLife || sequence < (lives.get(incarnation) ?? 0)) return;
-    lives.set(incarnation, sequence);
+    const incarnations = this.sequences.get(`${answeredIn} ${nodeId}`) ?? new Map<number, number>();
+    this.sequences.set(`${answeredIn} ${nodeId}`, incarnations);
+    const isOfEarlierLife = incarnations.has(incarnation) && [...incarnations.keys()].at(-1) !== incarnation;
+    if (isOfEarlierLife || sequence < (incarnations.get(incarnation) ?? 0)) return;
+    incarnations.set(incarnation, sequence);
     this.heartbeats.onHeard(host, answeredIn, nodeId);
   }
 
@@ -112,7 +112,7 @@ export class AbsenceChecker {
 
   private check(invariant: string, what: string, silentMs: number): void {
     const { replaceAfterMs } = this.deps;
-    if (replaceAfterMs > 0 && silentMs * MOST_DRIFT >= replaceAfterMs) return;
+    if (replaceAfterMs > 0 && silentMs * MAX_DRIFT >= replaceAfterMs) return;
     this.deps.fail(invariant, `${what}, silent for ${Math.round(silentMs)} ms`);
   }
 }

@@ -12,7 +12,7 @@ import type { SegmentListing } from '../../../../src/replication/messages.js';
 import type { EccLife } from '../ecc-life.js';
 import type { Flips } from '../flips.js';
 import type { SegmentFlips } from '../segment-flips.js';
-import { lifeOf, type EccCluster } from '../ecc-cluster.js';
+import { incarnationByNode, type EccCluster } from '../ecc-cluster.js';
 
 export interface DecodabilityCheckerDeps {
   readonly cluster: EccCluster;
@@ -92,7 +92,7 @@ export class DecodabilityChecker {
   }
 
   private livingMembers({ inSync }: Group): readonly EccLife[] {
-    return inSync.map((member) => lifeOf(this.cluster, member)).filter((life) => life !== undefined);
+    return inSync.map((member) => incarnationByNode(this.cluster, member)).filter((life) => life !== undefined);
   }
 
   private checkSurvivors(group: Group, survivors: readonly EccLife[]): void {

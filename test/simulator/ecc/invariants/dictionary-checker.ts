@@ -27,11 +27,12 @@ export class DictionaryChecker {
 
   onDictionaries(dictionaries: Dictionaries): void {
     const { next, list } = this.newest;
-    const isNews = dictionaries.next > next || (dictionaries.next === next && dictionaries.list.length < list.length);
-    if (!isNews) return;
+    const isSignificant =
+      dictionaries.next > next || (dictionaries.next === next && dictionaries.list.length < list.length);
+    if (!isSignificant) return;
     this.newest = dictionaries;
     // At once: later the values may have been packed anew, by luck.
-    for (const life of this.cluster.lives) this.check(life);
+    for (const life of this.cluster.incarnations) this.check(life);
   }
 
   check(life: EccLife): void {

@@ -4,7 +4,7 @@
  */
 import { primaryOf, sameMember } from '../../../../src/cluster/map/cluster-map.js';
 import type { EccLife, PartitionSeen } from '../ecc-life.js';
-import { lifeOf, type EccCluster } from '../ecc-cluster.js';
+import { incarnationByNode, type EccCluster } from '../ecc-cluster.js';
 import type { MapChange } from './map-checker.js';
 
 interface Seen {
@@ -30,7 +30,7 @@ export class LeaseChecker {
   check(): void {
     if (!this.areReliable || !this.isAnyServedTwice()) return;
     const answers = new Map<string, EccLife>();
-    for (const life of this.cluster.lives) {
+    for (const life of this.cluster.incarnations) {
       const served = this.servedBy(life);
       for (const { name, group } of served) {
         if (!life.leaseHeldFor(group)) continue;
@@ -48,7 +48,7 @@ export class LeaseChecker {
   private isAnyServedTwice(): boolean {
     const check = ++this.checks;
     let isTwice = false;
-    for (const life of this.cluster.lives) {
+    for (const life of this.cluster.incarnations) {
       const served = this.servedBy(life);
       if (served.length > 0) life.adoptGrant();
       for (const { group, position } of served) {
@@ -78,7 +78,7 @@ export class LeaseChecker {
       for (let position = 0; position < after.k; position++) {
         const primary = primaryOf(earlier, position);
         if (primary === undefined || group.inSync.some((member) => sameMember(member, primary))) continue;
-        const life = lifeOf(this.cluster, primary);
+        const life = incarnationByNode(this.cluster, primary);
         if (life?.leaseHeldFor(group.id) !== true || life.replicas.get(group.id)?.primary(position)?.serving !== true)
           continue;
         const who = `${life.host} leaves group ${group.id} as primary of ${position}`;

@@ -9,7 +9,7 @@ import type { PartitionImage } from '../../../../src/replication/group-image.js'
 import type { DataMessage, LogEntry } from '../../../../src/replication/messages.js';
 import type { PartitionState } from '../../../../src/replication/partition-state.js';
 import type { EccLife, PartitionSeen } from '../ecc-life.js';
-import { lifeOf, type EccCluster } from '../ecc-cluster.js';
+import { incarnationByNode, type EccCluster } from '../ecc-cluster.js';
 
 interface Seen {
   /** Epoch and digest of the entry. */
@@ -208,7 +208,7 @@ export class LogChecker {
   }
 
   private lastIndexOf(member: GroupMember, group: number, position: number, name: string): number | undefined {
-    const life = lifeOf(this.cluster, member);
+    const life = incarnationByNode(this.cluster, member);
     if (life === undefined) return this.lastWords.get(wordsOf(member, name));
     return life.state(group, position)?.log.lastIndex;
   }

@@ -11,7 +11,7 @@ import type { Flips } from '../flips.js';
 import type { SealedSegments } from './sealed-segments.js';
 
 /** Shards whose contributions have not changed are looked at all the same every so often. */
-const LOOK_AGAIN_MS = 200;
+const RECHECK_MS = 200;
 
 interface Looked {
   readonly contributions: Map<number, string>;
@@ -53,7 +53,7 @@ export class ParityChecker {
       if (parity === undefined) continue;
       let looked = this.looked.get(parity);
       if (looked === undefined) this.looked.set(parity, (looked = { contributions: new Map(), progress: '', atMs: 0 }));
-      const isDue = this.cluster.nowMs >= looked.atMs + LOOK_AGAIN_MS;
+      const isDue = this.cluster.nowMs >= looked.atMs + RECHECK_MS;
       const progress = progressOf(life, group, parity);
       if (!isDue && progress === looked.progress) continue;
       looked.progress = progress;

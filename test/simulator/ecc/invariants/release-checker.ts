@@ -7,7 +7,7 @@ import { inSyncMember, membersOf, sameMember } from '../../../../src/cluster/map
 import { visitEntry } from '../../../../src/replication/entry-codec.js';
 import type { PartitionState } from '../../../../src/replication/partition-state.js';
 import type { EccLife, PartitionSeen } from '../ecc-life.js';
-import { lifeOf, type EccCluster } from '../ecc-cluster.js';
+import { incarnationByNode, type EccCluster } from '../ecc-cluster.js';
 
 interface Releasing {
   readonly serial: number;
@@ -67,7 +67,7 @@ export class ReleaseChecker {
       if (sameMember(member, life.self)) continue;
       // Whoever has been taken out since, or is dead, holds nothing that anybody may use.
       if (inSyncMember(newest, member.nodeId)?.incarnation !== member.incarnation) continue;
-      const applied = lifeOf(this.cluster, member)?.state(id, position)?.appliedIndex;
+      const applied = incarnationByNode(this.cluster, member)?.state(id, position)?.appliedIndex;
       if (applied === undefined || applied >= index) continue;
       const what = `${life.host} has freed segment ${number} of partition ${name}, released at ${index}`;
       this.cluster.fail('I9: freed when every member has applied it', `${what}; ${member.nodeId} is at ${applied}`);

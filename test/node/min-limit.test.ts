@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { minMemoryBytes } from '../../src/node/ecc-config.js';
-import { checkLimitSuffices } from '../../src/node/least-limit.js';
+import { checkLimitSuffices } from '../../src/node/min-limit.js';
 import { newMap } from '../cluster/some-maps.js';
 import { member } from '../cluster/some-members.js';
 

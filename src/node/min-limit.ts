@@ -22,11 +22,16 @@ export function checkLimitSuffices(
     const share = Math.floor(bytes / workers);
     // A worker raises a lower share to the minimum, so its machine would exceed the limit.
     const applied = Math.max(share, minMemoryBytes({ k, m }));
-    const needed = sufficientLimitBytes(applied, { k, m, layout: STANDARD_LAYOUT, places: shardCountsOf(map, nodeId) });
+    const needed = sufficientLimitBytes(applied, {
+      k,
+      m,
+      layout: STANDARD_LAYOUT,
+      shardCounts: shardCountsOf(map, nodeId),
+    });
     return needed > share ? Math.ceil(needed / 1024 ** 2) * workers : [];
   });
   if (unmetMib.length === 0) return;
   const unit = members.some(({ workerOf }) => workerOf !== undefined) ? 'machine' : 'node';
-  const least = `${Math.max(...unmetMib)}mb per ${unit}`;
-  throw new DcacheError('INVALID_ARGUMENT', `maxmemory: this cluster's ${groups.length} groups need at least ${least}`);
+  const min = `${Math.max(...unmetMib)}mb per ${unit}`;
+  throw new DcacheError('INVALID_ARGUMENT', `maxmemory: this cluster's ${groups.length} groups need at least ${min}`);
 }
