@@ -18,4 +18,4 @@ export type { SeenState, Transaction } from './client/transaction.js';
 export { DcacheError, ERRORS, type ErrorCode, type Outcome } from './base/errors.js';
 export { startNode, type StartedNode } from './node/start-node.js';
 export type { NodeOptions } from './node/node-options.js';
-export type { NodeListener } from './node/node.js';
+export type { NodeListener } from './node/node-listener.js';

@@ -12,8 +12,6 @@
 import { assert, assertNever } from '../base/assert.js';
 import { ByteSlab } from '../base/bytes.js';
 import { asDcacheError, DcacheError } from '../base/errors.js';
-import type { NodeId } from '../base/ids.js';
-import { DEFAULT_ECC_TIMINGS } from '../cluster/leases/ecc-timings.js';
 import {
   EMPTY_MAP,
   shardPositionOf,
@@ -25,13 +23,12 @@ import {
 import { shardCountsOf } from '../cluster/placement/shard-counts.js';
 import type { ClusterView } from '../cluster/view.js';
 import { appliedVersion, featuresOf } from '../compat/features.js';
-import { ResyncBackoff } from '../recovery/resync-backoff.js';
 import type { GroupImage } from '../replication/group-image.js';
 import type { ImageHistory } from '../replication/image-history.js';
 import { mostPlaces } from '../replication/memory-reserve.js';
 import { type DataMessage, isRoutine } from '../replication/messages.js';
-import { NodeMemory } from '../replication/node-memory.js';
-import { TransferPace } from '../replication/transfer-pace.js';
+import type { NodeMemory } from '../replication/node-memory.js';
+import type { TransferPace } from '../replication/transfer-pace.js';
 import type { ScrubRun } from '../service/scrub-run.js';
 import type { Caller, KvReply, KvRequest } from '../store/requests.js';
 import type { FastRequest } from '../store/scripts.js';
@@ -44,21 +41,23 @@ import type { ControlEvent } from './control/events.js';
 import { Captures } from './data/capture.js';
 import type { DataPlane, DataStats, EccReport } from './data/data-plane.js';
 import type { PendingRequest } from './data/pending-request.js';
+import { DataPeers } from './ecc/data-peers.js';
 import { Reporter, reportOf } from './ecc/data-report.js';
 import { Checkpoints, type DiskDeps } from './ecc/disk/checkpoints.js';
 import { EccRouter } from './ecc/ecc-router.js';
 import { Leave } from './ecc/leave.js';
 import { LoadMeter } from './ecc/load-meter.js';
-import { LocalGroups } from './ecc/local-groups.js';
+import type { LocalGroups } from './ecc/local-groups.js';
 import { MapLog } from './ecc/map-log.js';
 import { freeBytesOf, statsOf, underCap } from './ecc/memory-stats.js';
-import { type Holdable, nearRules } from './ecc/partition/near-holds.js';
+import { openGroups, type ShardStoreParts } from './ecc/open-groups.js';
+import type { Holdable } from './ecc/partition/near-holds.js';
 import type { PartitionService } from './ecc/partition/partition-service.js';
 import { partitionsToCut } from './ecc/partition/partitions-to-cut.js';
 import type { DataLinkHandler, DataLinks, ShardStoreDeps } from './ecc/ports.js';
 import { RestoredImages } from './ecc/restored-images.js';
+import { ResyncWatch } from './ecc/resync-watch.js';
 import { Ticks } from './ecc/ticks.js';
-import { CoordinatorState } from './ecc/transactions/transaction-deps.js';
 import { UnavailableGroups } from './ecc/unavailable-groups.js';
 import { guardedScheduler } from './runtime/scheduler.js';
 
@@ -73,7 +72,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   private readonly reporter: Reporter;
   private readonly leaving: Leave;
   private readonly compression: Compression;
-  private readonly resyncBackoff = new ResyncBackoff();
+  private readonly resyncWatch: ResyncWatch;
   private readonly meter: LoadMeter;
   /** Set once the groups are known. */
   private pace: TransferPace | undefined;
@@ -84,9 +83,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   private servedBefore = 0;
   private newestMap: ClusterMap = EMPTY_MAP;
   private groups: LocalGroups | undefined;
-  private links: DataLinks | undefined;
-  /** The nodes with which this one has data links. */
-  private peers: ReadonlySet<NodeId> = new Set();
+  private readonly peers: DataPeers;
   private readonly ticks: Ticks;
   /** Memory for outgoing values. */
   private readonly slab = new ByteSlab();
@@ -97,7 +94,6 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   private newestIndex = 0;
   /** The count as of `newestIndex`. */
   private droppedDictionaries = 0;
-  private isEvictingForResync = false;
   private halting = false;
   private stopped = false;
   private hasFailed = false;
@@ -119,6 +115,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       troubles: this.troubles,
       serve: this.serve.bind(this),
     });
+    this.peers = new DataPeers(self.nodeId, forwarder);
+    this.resyncWatch = new ResyncWatch(deps);
     this.mapLog = new MapLog({ files, logger, onSnapshotWritten: (written) => deps.onSnapshotWritten(written) });
     this.reporter = new Reporter((report) => deps.report(report));
     this.meter = new LoadMeter(deps.cpuTimeMs);
@@ -155,8 +153,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
 
   /** Starts the store, once the links that it handles are open. */
   start(links: DataLinks): void {
-    this.links = links;
-    this.connectPeers();
+    this.peers.links = links;
+    this.peers.connect(this.map, this.currentView);
     this.ticks.start();
     this.compression.start();
   }
@@ -343,7 +341,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     const lostGroups = [...new Set([...this.troubles.lostGroups, ...damaged])].sort((a, b) => a - b);
     const { led: partitionsLed = 0, transfers = [], candidateBytes = 0 } = this.groups ?? {};
     const memory = underCap(this.memory, this.deps.memoryRules.maxBytes);
-    const refillPauseMs = this.resyncBackoff.leftMs(this.deps.scheduler.nowMs());
+    const refillPauseMs = this.resyncWatch.backoff.leftMs(this.deps.scheduler.nowMs());
     const sums = { partitionsLed, candidateBytes, refillPauseMs, mostPlaces: this.mostPlaces };
     return { map, mapIndex, incarnation, leaseLeftMs, lostGroups, transfers, memory, ...sums };
   }
@@ -390,7 +388,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     switch (event.type) {
       case 'view':
         this.router.onView(event.view);
-        this.connectPeers();
+        this.peers.connect(this.map, this.currentView);
         this.maybeOpenGroups();
         return;
       case 'connection-refused':
@@ -452,7 +450,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     this.lease.onMapApplied(index);
     if (hasChanged) this.checkpoints?.step();
     if (hasChanged) {
-      this.connectPeers();
+      this.peers.connect(this.map, this.currentView);
       this.router.onMap(map);
       this.router.prepareFor(new Set(map.groups.flatMap(({ joining }) => joining.map(({ nodeId }) => nodeId))));
     }
@@ -461,64 +459,30 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     this.maybeHaveLeft();
   }
 
-  /**
-   * Opening the groups needs the cluster id from the view, which seeds the key hash, and the erasure code from the map.
-   */
   private maybeOpenGroups(): void {
     const clusterId = this.currentView?.clusterId;
     if (this.groups !== undefined || clusterId === undefined || this.map.groups.length === 0) return;
-    const { self, wallMs, memoryRules, scrubIntervalMs, rebuildDelayMs, logger, metrics, newReplica } = this.deps;
-    const { k, m } = this.map;
-    const { codec, pool } = this.deps.openCoding(k, m);
-    this.checkpoints?.takeSetting();
-    const shape = { k, m, layout: this.deps.layout ?? STANDARD_LAYOUT, places: shardCountsOf(this.map, self.nodeId) };
-    const memory = new NodeMemory(this.restoredImages.pool, memoryRules, shape, this.deps.buffers);
-    memory.resync.tryRaiseLimit = () => this.tryRaiseCap(true);
-    this.memory = memory;
-    const backlogBytes = (to: NodeId): number => this.links?.backlogBytes(to) ?? 0;
-    const pace = new TransferPace({ bytesPerSecond: this.deps.recoveryRate, backlogBytes });
-    this.pace = pace;
-    this.groups = new LocalGroups({
-      spec: { self, k, m, clusterId, codec, memory, packer: this.compression.packer, pace },
-      pack: (write) => this.compression.writes.of(write),
-      packValue: (key, value) => this.compression.writes.pack(key, value),
-      newRepacking: () => this.compression.newRepacking(),
-      scripts: this.deps.scripts,
-      watch: this.deps.watch,
-      ...(newReplica === undefined ? {} : { newReplica }),
-      restoredImages: this.restoredImages,
-      checkpoints: this.checkpoints,
-      historyOf: (group) => this.historyOf(group),
-      diskTrouble: () => this.checkpoints?.refusal,
-      isDiskStuck: () => this.checkpoints?.isStuck === true,
-      onOldDisk: (group) => this.onOldDisk(group),
-      pool,
-      links: { send: (to, message) => this.links?.send(to, message) },
-      lease: this.lease,
-      nearRules: nearRules(this.deps.driftPercent ?? DEFAULT_ECC_TIMINGS.driftPercent, memoryRules),
-      minReplicas: this.deps.minReplicas ?? (() => 0),
-      pausedSinceMs: this.deps.pausedSinceMs,
-      confirmsReads: this.deps.confirmsReads ?? false,
-      clusterVersion: () => appliedVersion(this.currentView),
-      scheduler: guardedScheduler(this.deps.scheduler, (task) => this.guarded(task)),
-      wallMs,
-      pieceSizes: this.deps.pieceSizes,
-      scrubIntervalMs,
-      rebuildDelayMs,
-      logger,
-      metrics,
-      isImpaired: () => this.router.isImpaired || this.checkpoints?.failure !== undefined,
-      shortage: () => this.router.shortage,
-      troubles: this.troubles,
-      routes: this.router,
+    const { restoredImages, checkpoints, compression, peers, router, lease, troubles } = this;
+    const parts: ShardStoreParts = {
+      restoredImages,
+      checkpoints,
+      compression,
+      peers,
+      router,
+      lease,
+      troubles,
       gate: this.captures.gate,
-      coordinatorState: new CoordinatorState(),
-      workingMemory: this.deps.workingMemory,
-      giveBack: (pending) => this.router.giveBack(pending),
-      onRoles: () => this.router.onRoles(),
+      scheduler: guardedScheduler(this.deps.scheduler, (task) => this.guarded(task)),
+      historyOf: (group) => this.historyOf(group),
+      onOldDisk: (group) => this.onOldDisk(group),
       onReportDue: () => this.report(),
-    });
-    this.groups.onMap(this.map, this.appliedIndex);
+    };
+    const { groups, memory, pace } = openGroups(this.deps, parts, clusterId, this.map);
+    memory.resync.tryRaiseLimit = () => this.resyncWatch.tryRaiseCap(memory, true);
+    this.memory = memory;
+    this.pace = pace;
+    this.groups = groups;
+    groups.onMap(this.map, this.appliedIndex);
   }
 
   private newCheckpoints(disk: DiskDeps): Checkpoints {
@@ -566,32 +530,6 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     void Promise.resolve(this.checkpoints?.disown()).then(() => this.fail(error));
   }
 
-  private connectPeers(): void {
-    const { self } = this.deps;
-    const neighbours = new Set(
-      this.map.groups.flatMap((group) =>
-        shardPositionOf(group, self.nodeId) < 0 ? [] : [...group.holders, ...group.joining.map(({ nodeId }) => nodeId)],
-      ),
-    );
-    const peers = (this.currentView?.members ?? []).filter(({ nodeId, dataAddress }) => {
-      return nodeId !== self.nodeId && neighbours.has(nodeId) && dataAddress !== '';
-    });
-    this.peers = new Set(peers.map(({ nodeId }) => nodeId));
-    this.links?.setPeers(peers.map(({ nodeId, dataAddress }) => ({ nodeId, dataAddress })));
-  }
-
-  /** Nodes that share no group have no data link, but forward requests to each other. Their control link stands in. */
-  private get disconnected(): readonly NodeId[] {
-    const { members = [], missing = [] } = this.currentView ?? {};
-    const isLinked = (id: NodeId): boolean =>
-      this.peers.has(id) ? this.links?.isResponsive(id) === true : !missing.includes(id);
-    return members
-      .filter(
-        ({ nodeId, clientAddress }) => !isLinked(nodeId) || this.deps.forwarder.cannotConnect?.(clientAddress) === true,
-      )
-      .map(({ nodeId }) => nodeId);
-  }
-
   // ------------------------------------------------------------------ time
 
   /** Whether no work may need to continue within a few milliseconds. */
@@ -624,7 +562,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     this.report();
     this.maybeHaveLeft();
     this.groups?.upkeep();
-    this.maybeLogResyncEviction();
+    this.resyncWatch.maybeLogEviction(this.memory);
     this.checkpoints?.step();
     if (this.checkpoints?.isAwaitingDisk === true) this.ticks.stir();
     this.router.forgetSettled();
@@ -635,8 +573,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     const nowMs = this.deps.scheduler.nowMs();
     const { appliedIndex: mapIndex, mostPlaces } = this;
     const freeBytes = freeBytesOf(this.memory, this.deps.memoryRules.maxBytes);
-    this.watchResync(nowMs);
-    const refillPaused = this.resyncBackoff.isPaused(nowMs);
+    this.resyncWatch.check([...(this.groups?.replicas() ?? [])], this.memory, nowMs);
+    const refillPaused = this.resyncWatch.backoff.isPaused(nowMs);
     const damaged = this.groups?.damaged ?? [];
     const { loads } = this.meter;
     const packedFrom = this.groups?.packedFrom ?? 0;
@@ -650,7 +588,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       halting: this.halting,
       resumes: this.restoredImages.incarnations,
     };
-    const { disconnected } = this;
+    const disconnected = this.peers.disconnected(this.currentView);
     const node = {
       mapIndex,
       packedFrom,
@@ -663,39 +601,6 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       ...lifecycle,
     };
     this.reporter.onReport(reportOf(this.groups?.reporting ?? [], node, nowMs), nowMs);
-  }
-
-  private tryRaiseCap(isResyncing: boolean): boolean {
-    const { memory } = this;
-    if (memory === undefined || this.deps.tryRaiseCap?.(memory.neededCapBytes, isResyncing) !== true) return false;
-    memory.onCapRaised();
-    return true;
-  }
-
-  /**
-   * If its memory limit is too low for its share of the data, this node would be sent the same segments again and
-   * again.
-   */
-  private watchResync(nowMs: number): void {
-    const replicas = [...(this.groups?.replicas() ?? [])];
-    if (replicas.every(({ isInSync }) => isInSync)) this.resyncBackoff.onInSync();
-    if (this.memory?.exceedsCap === true) this.tryRaiseCap(false);
-    if (!replicas.some(({ lacksMemory }) => lacksMemory)) return;
-    const pauseMs = this.resyncBackoff.onLack(nowMs);
-    if (pauseMs === undefined || this.tryRaiseCap(true)) return;
-    const { maxBytes } = this.deps.memoryRules;
-    this.deps.logger.warn(
-      { maxBytes, pauseMs },
-      "this node's share of the data does not fit under --max-memory: raise the limit with " +
-        'dcache cluster config maxmemory SIZE, or delete keys; the resync will be retried',
-    );
-  }
-
-  private maybeLogResyncEviction(): void {
-    const deficitBytes = this.memory?.resync.evictingBytes ?? 0;
-    if (deficitBytes > 0 && !this.isEvictingForResync)
-      this.deps.logger.warn({ deficitBytes }, "this node's share has outgrown its memory limit: its primaries evict");
-    this.isEvictingForResync = deficitBytes > 0;
   }
 
   private maybeHaveLeft(): void {

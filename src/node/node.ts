@@ -2,75 +2,68 @@
  * Assembles a node from its components, and starts and stops them in order. The main thread runs the client port, the
  * data plane (raft or ecc) and the HTTP port. The control thread runs Raft, its log and the control port.
  */
-import { appliedVersion } from '../compat/features.js';
-import { randomBytes, randomInt } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ControlActor } from '../actors/control/control-actor.js';
-import {
-  type ControlOptions,
-  type ControlRequests,
-  forAnotherThread,
-  weighRequests,
-} from '../actors/control/control-options.js';
-import type { ControlEvent } from '../actors/control/events.js';
+import { forAnotherThread } from '../actors/control/control-options.js';
 import { newLeaseMemory } from '../actors/control/ecc/lease-memory.js';
-import type { DataPlane, EccReport } from '../actors/data/data-plane.js';
+import type { ControlEvent } from '../actors/control/events.js';
+import type { DataPlane } from '../actors/data/data-plane.js';
 import { FieldSweeper } from '../actors/data/field-sweeper.js';
+import { WorkingMemory } from '../actors/data/working-memory.js';
 import { RpcServer } from '../actors/rpc-server.js';
 import type { ActorRef } from '../actors/runtime/actor.js';
-import { WorkingMemory } from '../actors/data/working-memory.js';
 import { eventLoopScheduler } from '../actors/runtime/scheduler.js';
-import { ThreadActor } from '../actors/runtime/thread-actor.js';
+import type { ThreadActor } from '../actors/runtime/thread-actor.js';
+import { parseAddress } from '../base/address.js';
+import { assert } from '../base/assert.js';
+import { asDcacheError } from '../base/errors.js';
+import { errorFields, type Logger } from '../base/log.js';
+import { failureTimeoutTicks } from '../cluster/discovery/discovery.js';
+import { stopsAllMembers } from '../cluster/membership/machines.js';
+import type { NodeIdentity } from '../cluster/membership/node-identity.js';
+import type { ClusterView } from '../cluster/view.js';
+import { appliedVersion } from '../compat/features.js';
 import { ClientServer } from '../grpc/client-server.js';
 import { type Health, type HttpServer, startHttpServer } from '../http/http-server.js';
+import { PubSub } from '../links/pubsub/pubsub.js';
 import { measureEventLoopDelay } from '../metrics/event-loop-delay.js';
 import { expose } from '../metrics/exposition.js';
 import { MetricsRecorder } from '../metrics/recorder.js';
-import { PubSub } from '../links/pubsub/pubsub.js';
 import { NodeScripts } from '../redis/scripts/node-scripts.js';
 import { Sentinel } from '../redis/sentinel/sentinel.js';
-import { PasswordLogins } from '../security/logins.js';
-import { type PortProtocol, protect, protectsNodes, type Security } from '../security/node-security.js';
-import { parseAddress } from '../base/address.js';
-import { assert } from '../base/assert.js';
-import { asDcacheError, type DcacheError } from '../base/errors.js';
-import { errorFields, type Logger } from '../base/log.js';
-import type { ClusterMap } from '../cluster/map/cluster-map.js';
-import { failureTimeoutTicks } from '../cluster/discovery/discovery.js';
-import { groupsThatLost } from '../cluster/loss/losses.js';
-import type { NodeIdentity } from '../cluster/membership/node-identity.js';
-import type { Users } from '../cluster/users/users.js';
-import type { ClusterView } from '../cluster/view.js';
-import { stopsAllMembers } from '../cluster/membership/machines.js';
-import { Access } from '../service/access.js';
 import type { Connected } from '../reports/activity/connected-clients.js';
 import type { NodeReport } from '../reports/cluster-report.js';
 import { KeyLookup } from '../reports/key-lookup.js';
+import { ConnectionLimit } from '../security/connection-limits.js';
+import { PasswordLogins } from '../security/logins.js';
+import { type PortProtocol, protect, type Security } from '../security/node-security.js';
+import { Access } from '../service/access.js';
 import { TopologyUpdates, topologyOf } from '../service/topology.js';
 import { KeyWatch } from '../store/watch/key-watch.js';
 import { ActivityWatch } from './activity-watch.js';
-import { ClientFailover } from './client-failover.js';
 import { NodeBackups } from './backup/node-backups.js';
+import { ClientFailover } from './client-failover.js';
 import { NodeAdmin } from './cluster-admin.js';
-import { UNDONE } from '../reports/status/sentences.js';
 import type { NodeConfig } from './config.js';
-import type { ControlThreadOptions } from './control-thread.js';
+import { ControlEvents } from './control-events.js';
 import { EccPlane } from './ecc-plane.js';
 import { CommitGauge, registerGauges } from './gauges.js';
-import { LogHealth } from './log-health.js';
-import type { NodePlane, NodePlaneDeps } from './node-plane.js';
-import { Overviews } from './overviews.js';
 import { KnownStarts } from './known-starts.js';
+import { beatMs, newLivenessMemory, livenessWriter } from './liveness.js';
+import { LogHealth } from './log-health.js';
+import type { NodeListener } from './node-listener.js';
+import type { NodePlane, NodePlaneDeps } from './node-plane.js';
+import { NodeSettings } from './node-settings.js';
+import { Overviews } from './overviews.js';
+import { newNodeIdentity } from './own-identity.js';
 import { PeerScripts } from './peer-scripts.js';
 import { openProcessMemory, type ProcessMemory } from './process-memory.js';
-import { beatMs, newLivenessMemory, livenessWriter } from './liveness.js';
 import { RaftPlane } from './raft-plane.js';
 import { servesUsersOnly } from './redis-node.js';
 import { RedisPorts } from './redis-ports.js';
-import { newNodeIdentity } from './own-identity.js';
+import { startControl } from './start-control.js';
 import type { Calling } from './start-line.js';
-import { ConnectionLimit } from '../security/connection-limits.js';
-import { NodeSettings } from './node-settings.js';
 import { checkWorkerCount } from './workers/worker-count.js';
 
 /** How long a stopping node keeps serving the requests that it has accepted. */
@@ -90,40 +83,12 @@ const HTTP: PortProtocol = {
     'HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Length: 38\r\n\r\nThis port requires TLS: use ' +
     'https://.\n',
 };
-const CONTROL_THREAD = new URL('./control-thread.js', import.meta.url);
-
-export interface NodeListener {
-  /**
-   * Called when the cluster view changes or, in ecc mode, the map.
-   * @param ecc Undefined in raft mode.
-   */
-  onView(view: ClusterView, ecc: EccReport | undefined): void;
-  /** Reports why the node cannot participate; it keeps trying. Undefined means that the obstacle is gone. */
-  onObstacle(message: string | undefined): void;
-  /**
-   * Called on a restart request, after which the node should be stopped. Provided only if a supervisor restarts the
-   * node when it exits.
-   */
-  readonly onRestartAsked?: () => void;
-  /** Called on `cluster stop`, after which the node should be stopped along with all others. */
-  readonly onStopAsked?: () => void;
-  /** Returns why another worker of this machine is not ready, if any. */
-  readonly machineProblem?: () => string | undefined;
-  /** Reports the progress of slow steps during startup or shutdown. */
-  readonly onProgress?: (line: string) => void;
-  /** Called when the node has failed and is stopping by itself. */
-  onFailure(error: DcacheError): void;
-}
 
 export class Node {
   readonly config: NodeConfig;
   private readonly logger: Logger;
   private readonly listener: NodeListener;
   private readonly metrics = new MetricsRecorder();
-  private readonly proposals = {
-    accepted: this.metrics.counter('raftProposals', { result: 'accepted' }),
-    refused: this.metrics.counter('raftProposals', { result: 'refused' }),
-  };
   private readonly commitGauge: CommitGauge;
   private readonly memory: ProcessMemory;
   private readonly plane: NodePlane;
@@ -145,13 +110,9 @@ export class Node {
   private readonly scripts: NodeScripts;
   private readonly redisPorts: RedisPorts;
   private readonly failover: ClientFailover;
+  private readonly controlEvents: ControlEvents;
   private control: ThreadActor<ControlActor, ControlEvent> | undefined;
   private httpServer: HttpServer | undefined;
-  /** The cluster view as last logged. A view also changes with addresses, which would only repeat the line. */
-  private loggedView = '';
-  private publishedMap: ClusterMap | undefined;
-  /** The view and the map from which the topology was last derived. */
-  private lastPublished: readonly [ClusterView | undefined, ClusterMap | undefined] = [undefined, undefined];
   private stopMeasuring: () => void = () => undefined;
   private starting = Promise.resolve();
   private stopping: Promise<void> | undefined;
@@ -318,6 +279,23 @@ export class Node {
       report: (report) => this.control?.tell('reportNode', report),
       disconnectSubscribers: () => this.pubSub.disconnectSubscribers(),
     });
+    const { metrics, topology, admin, activity, starts, pubSub, failover } = this;
+    this.controlEvents = new ControlEvents({
+      config,
+      logger,
+      metrics,
+      listener,
+      store,
+      service,
+      settings,
+      topology,
+      admin,
+      activity,
+      starts,
+      pubSub,
+      failover,
+      updateFailover: () => this.updateFailover(),
+    });
   }
 
   /**
@@ -416,34 +394,14 @@ export class Node {
         this.memory.maybeRelease();
       },
     });
-    const options: ControlThreadOptions = {
-      pulse,
-      lease: this.lease,
-      logActivity: this.logHealth.memory,
-      security: config.security,
-      control: this.controlOptions(),
-      controlListen: config.controlListen,
-      maxConnections: config.connections.peers,
-      dataFolder: config.dataFolder,
-      logLevel: config.logLevel,
-      logFormat: config.logFormat,
-    };
-    this.control = await ThreadActor.start<ControlActor, ControlThreadOptions, ControlEvent>({
-      name: 'control',
-      entry: CONTROL_THREAD,
-      options,
-      drainMs: 2_000,
-      endMs: 15_000,
-      weigh: (method, args) => (method === 'submit' ? weighRequests(args[0] as ControlRequests) : 0),
-      onEvents: (events) => this.onControlEvents(events),
+    this.control = await startControl({
+      config,
+      logger: this.logger,
+      nodeIdentity: { ...this.nodeIdentity, redisClusterAddress: this.redisPorts.sharedAddressOf('cluster') },
+      resumes: this.plane.persistence?.restoredImages.incarnations ?? [],
+      sharedMemory: { pulse, lease: this.lease, logActivity: this.logHealth.memory },
+      onEvents: (events) => this.controlEvents.onEvents(events),
       onFailure: (error) => this.fail(error),
-      onStuck: () => {
-        this.logger.error(
-          {},
-          'the control thread does not stop: killing the process; all acknowledged data is on disk',
-        );
-        process.kill(process.pid, 'SIGKILL');
-      },
     });
     this.updateFailover();
     this.memory.limitHeaps();
@@ -454,81 +412,9 @@ export class Node {
     );
   }
 
-  private onControlEvents(events: readonly ControlEvent[]): void {
-    for (const event of events) if (event.type === 'view') this.settings.onRegistry(event.view.registry?.entries);
-    this.store.onEvents(events);
-    this.maybePublishTopology();
-    for (const event of events) {
-      if (event.type === 'view') this.onView(event.view);
-      else if (event.type === 'obstacle') this.listener.onObstacle(event.message);
-      else if (event.type === 'users') this.onUsers(event.users);
-      else if (event.type === 'discovery') this.failover.onView(event.view);
-      else if (event.type === 'unreachable') this.failover.onUnreachable(event.primaries, performance.now());
-      else if (event.type === 'proposed') this.proposals.accepted.add();
-      else if (event.type === 'not-proposed') this.proposals.refused.add();
-      else if (event.type === 'connection-refused') {
-        this.metrics.counter('refusedConnections', { reason: event.reason }).add();
-      }
-    }
-    this.maybePublishMap();
-    if (events.some(({ type }) => type === 'discovery' || type === 'users' || type === 'view')) this.updateFailover();
-  }
-
   /** Does nothing until the control thread runs, because a report would be lost. */
   private updateFailover(): void {
     if (this.control !== undefined) this.failover.update(performance.now());
-  }
-
-  private onUsers(users: Users): void {
-    this.service.access.setUsers(users);
-    this.logger.info({ users: users.length }, 'user list loaded');
-    if (users.length === 0 || protectsNodes(this.config.security)) return;
-    const message = 'users exist, but nodes cannot authenticate each other: forwarded requests are rejected';
-    this.logger.error({}, `${message}; restart this node as before, with --cluster-secret-file or certificates`);
-  }
-
-  private maybePublishTopology(): void {
-    const { currentView, ecc } = this.store;
-    if (currentView === this.lastPublished[0] && ecc?.map === this.lastPublished[1]) return;
-    this.lastPublished = [currentView, ecc?.map];
-    this.topology.maybePublish();
-  }
-
-  private onView(view: ClusterView): void {
-    const { role, term, leader, up, size } = view;
-    const message = [role, term, leader, up, size].join(' ');
-    if (message !== this.loggedView) this.logger.info({ role, term, leader, up, size }, 'cluster view changed');
-    this.loggedView = message;
-    this.starts.onView(view);
-    this.admin.registry.onApplied(view.registry);
-    this.service.publishedVersion = view.clusterVersion;
-    this.pubSub.notifications.onSetting(view.keyEvents ?? '');
-    this.activity.events.onView(view, Date.now());
-    this.listener.onView(view, this.store.ecc);
-  }
-
-  private maybePublishMap(): void {
-    const { currentView, ecc } = this.store;
-    if (ecc === undefined || ecc.map === this.publishedMap || currentView === undefined) return;
-    const self = { nodeId: this.config.nodeId, incarnation: ecc.incarnation };
-    const empty = groupsThatLost('began-empty', this.publishedMap, ecc.map, self).join(' ');
-    const lost = groupsThatLost('declared', this.publishedMap, ecc.map, self).join(' ');
-    const undone = groupsThatLost('undone', this.publishedMap, ecc.map, self).join(' ');
-    if (undone !== '') this.logger.warn({ groups: undone }, UNDONE);
-    if (lost !== '') {
-      this.logger.warn(
-        { groups: lost },
-        'a data loss was declared: the cluster continues with the data of the surviving nodes',
-      );
-    }
-    if (empty !== '') {
-      this.logger.warn({ groups: empty }, 'all nodes have restarted without their data: the cluster starts empty');
-    }
-    this.publishedMap = ecc.map;
-    this.activity.events.onMap(ecc.map, Date.now());
-    const epochs = ecc.map.groups.map(({ epoch }) => epoch).join(' ');
-    this.logger.info({ mapIndex: ecc.mapIndex, epochs }, 'cluster map changed');
-    this.listener.onView(currentView, ecc);
   }
 
   private fail(error: unknown): void {
@@ -614,21 +500,6 @@ export class Node {
       hostNames: [this.config.advertiseHost],
       showsKeysToUsersOnly: servesUsersOnly(this.config, listen),
     });
-  }
-
-  private controlOptions(): ControlOptions {
-    const { config } = this;
-    const redisClusterAddress = this.redisPorts.sharedAddressOf('cluster');
-    const resumes = this.plane.persistence?.restoredImages.incarnations ?? [];
-    return {
-      nodeIdentity: { ...this.nodeIdentity, redisClusterAddress },
-      founders: config.founders,
-      replaces: config.replaces,
-      timings: config.timings,
-      snapshots: config.snapshots,
-      seed: randomInt(2 ** 47),
-      ...(config.ecc === undefined ? {} : { ecc: { ...config.ecc, resumes } }),
-    };
   }
 }
 

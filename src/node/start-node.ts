@@ -1,16 +1,17 @@
 /** Starts a node from its options, as the node that they name or else as the first free node of the default layout. */
-import { openLogger } from '../system/logger.js';
+import { presentBytes } from '../base/amounts.js';
 import { DcacheError } from '../base/errors.js';
+import { LIMITS } from '../base/limits.js';
 import type { Logger } from '../base/log.js';
-import { isExposed, nodesOf, resolveConfig, type NodeConfig } from './config.js';
 import { nodeNumberOf } from '../cluster/default-layout.js';
-import { Node, type NodeListener } from './node.js';
+import { openLogger } from '../system/logger.js';
+import { readMachineLimits } from '../system/machine-limits.js';
+import { isExposed, nodesOf, resolveConfig, type NodeConfig } from './config.js';
+import { DerivedMemoryRules, mayExceed } from './memory-limit.js';
+import { Node } from './node.js';
+import type { NodeListener } from './node-listener.js';
 import type { NodeOptions } from './node-options.js';
 import { callingOf, type Calling } from './start-line.js';
-import { DerivedMemoryRules, mayExceed } from './memory-limit.js';
-import { presentBytes } from '../base/amounts.js';
-import { LIMITS } from '../base/limits.js';
-import { readMachineLimits } from '../system/machine-limits.js';
 
 export interface StartedNode {
   readonly node: Node;

@@ -1,0 +1,92 @@
+/** Assembles a node's groups, once the cluster id that seeds the key hash and the erasure code are known. */
+import type { ClusterId, NodeId } from '../../base/ids.js';
+import { DEFAULT_ECC_TIMINGS } from '../../cluster/leases/ecc-timings.js';
+import type { ClusterMap } from '../../cluster/map/cluster-map.js';
+import { shardCountsOf } from '../../cluster/placement/shard-counts.js';
+import { appliedVersion } from '../../compat/features.js';
+import { NodeMemory } from '../../replication/node-memory.js';
+import { TransferPace } from '../../replication/transfer-pace.js';
+import { STANDARD_LAYOUT } from '../../store/segments/layout.js';
+import type { Compression } from '../compression/compression.js';
+import type { DataPeers } from './data-peers.js';
+import type { Checkpoints } from './disk/checkpoints.js';
+import type { EccRouter } from './ecc-router.js';
+import { LocalGroups, type LocalGroupsDeps } from './local-groups.js';
+import { nearRules } from './partition/near-holds.js';
+import type { ShardStoreDeps } from './ports.js';
+import { CoordinatorState } from './transactions/transaction-deps.js';
+
+type PassedParts =
+  | 'restoredImages'
+  | 'historyOf'
+  | 'onOldDisk'
+  | 'lease'
+  | 'scheduler'
+  | 'troubles'
+  | 'gate'
+  | 'onReportDue';
+
+/** The parts of the shard store that its groups use. */
+export interface ShardStoreParts extends Pick<LocalGroupsDeps, PassedParts> {
+  readonly checkpoints: Checkpoints | undefined;
+  readonly compression: Compression;
+  readonly peers: DataPeers;
+  readonly router: EccRouter;
+}
+
+export interface OpenGroups {
+  readonly groups: LocalGroups;
+  readonly memory: NodeMemory;
+  readonly pace: TransferPace;
+}
+
+export function openGroups(
+  deps: ShardStoreDeps,
+  parts: ShardStoreParts,
+  clusterId: ClusterId,
+  map: ClusterMap,
+): OpenGroups {
+  const { self, wallMs, memoryRules, scrubIntervalMs, rebuildDelayMs, logger, metrics, newReplica } = deps;
+  const { compression, peers, router, ...passed } = parts;
+  const { checkpoints } = parts;
+  const { k, m } = map;
+  const { codec, pool } = deps.openCoding(k, m);
+  checkpoints?.takeSetting();
+  const shape = { k, m, layout: deps.layout ?? STANDARD_LAYOUT, shardCounts: shardCountsOf(map, self.nodeId) };
+  const memory = new NodeMemory(parts.restoredImages.pool, memoryRules, shape, deps.buffers);
+  const backlogBytes = (to: NodeId): number => peers.links?.backlogBytes(to) ?? 0;
+  const pace = new TransferPace({ bytesPerSecond: deps.recoveryRate, backlogBytes });
+  const groups = new LocalGroups({
+    ...passed,
+    spec: { self, k, m, clusterId, codec, memory, packer: compression.packer, pace },
+    pack: (write) => compression.writes.of(write),
+    packValue: (key, value) => compression.writes.pack(key, value),
+    newRepacking: () => compression.newRepacking(),
+    scripts: deps.scripts,
+    watch: deps.watch,
+    ...(newReplica === undefined ? {} : { newReplica }),
+    diskTrouble: () => checkpoints?.refusal,
+    isDiskStuck: () => checkpoints?.isStuck === true,
+    pool,
+    links: { send: (to, message) => peers.links?.send(to, message) },
+    nearRules: nearRules(deps.driftPercent ?? DEFAULT_ECC_TIMINGS.driftPercent, memoryRules),
+    minReplicas: deps.minReplicas ?? (() => 0),
+    pausedSinceMs: deps.pausedSinceMs,
+    confirmsReads: deps.confirmsReads ?? false,
+    clusterVersion: () => appliedVersion(router.currentView),
+    wallMs,
+    pieceSizes: deps.pieceSizes,
+    scrubIntervalMs,
+    rebuildDelayMs,
+    logger,
+    metrics,
+    isImpaired: () => router.isImpaired || checkpoints?.failure !== undefined,
+    shortage: () => router.shortage,
+    routes: router,
+    coordinatorState: new CoordinatorState(),
+    workingMemory: deps.workingMemory,
+    giveBack: (pending) => router.giveBack(pending),
+    onRoles: () => router.onRoles(),
+  });
+  return { groups, memory, pace };
+}

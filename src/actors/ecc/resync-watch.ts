@@ -1,0 +1,48 @@
+/**
+ * Reacts to a resync that does not fit under the node's memory limit, which would otherwise be sent the same segments
+ * again and again. It raises a derived limit, or else pauses the resync with a backoff.
+ */
+import { ResyncBackoff } from '../../recovery/resync-backoff.js';
+import type { NodeMemory } from '../../replication/node-memory.js';
+import type { ShardStoreDeps } from './ports.js';
+import type { Replica } from './replica.js';
+
+type ResyncWatchDeps = Pick<ShardStoreDeps, 'tryRaiseCap' | 'memoryRules' | 'logger'>;
+
+export class ResyncWatch {
+  readonly backoff = new ResyncBackoff();
+  private readonly deps: ResyncWatchDeps;
+  private isEvicting = false;
+
+  constructor(deps: ResyncWatchDeps) {
+    this.deps = deps;
+  }
+
+  /** @param memory Undefined until the groups are known. */
+  check(replicas: readonly Replica[], memory: NodeMemory | undefined, nowMs: number): void {
+    if (replicas.every(({ isInSync }) => isInSync)) this.backoff.onInSync();
+    if (memory?.exceedsCap === true) this.tryRaiseCap(memory, false);
+    if (!replicas.some(({ lacksMemory }) => lacksMemory)) return;
+    const pauseMs = this.backoff.onLack(nowMs);
+    if (pauseMs === undefined || this.tryRaiseCap(memory, true)) return;
+    const { maxBytes } = this.deps.memoryRules;
+    this.deps.logger.warn(
+      { maxBytes, pauseMs },
+      "this node's share of the data does not fit under --max-memory: raise the limit with " +
+        'dcache cluster config maxmemory SIZE, or delete keys; the resync will be retried',
+    );
+  }
+
+  tryRaiseCap(memory: NodeMemory | undefined, isResyncing: boolean): boolean {
+    if (memory === undefined || this.deps.tryRaiseCap?.(memory.neededCapBytes, isResyncing) !== true) return false;
+    memory.onCapRaised();
+    return true;
+  }
+
+  maybeLogEviction(memory: NodeMemory | undefined): void {
+    const deficitBytes = memory?.resync.evictingBytes ?? 0;
+    if (deficitBytes > 0 && !this.isEvicting)
+      this.deps.logger.warn({ deficitBytes }, "this node's share has outgrown its memory limit: its primaries evict");
+    this.isEvicting = deficitBytes > 0;
+  }
+}

@@ -1,0 +1,129 @@
+/** Distributes the events of the control thread to the components of the main thread, and logs changes of the cluster. */
+import type { ControlEvent } from '../actors/control/events.js';
+import type { DataPlane } from '../actors/data/data-plane.js';
+import type { RpcServer } from '../actors/rpc-server.js';
+import type { Logger } from '../base/log.js';
+import type { Counter, Metrics } from '../base/metrics.js';
+import { groupsThatLost } from '../cluster/loss/losses.js';
+import type { ClusterMap } from '../cluster/map/cluster-map.js';
+import type { Users } from '../cluster/users/users.js';
+import type { ClusterView } from '../cluster/view.js';
+import type { PubSub } from '../links/pubsub/pubsub.js';
+import { UNDONE } from '../reports/status/sentences.js';
+import { protectsNodes } from '../security/node-security.js';
+import type { TopologyUpdates } from '../service/topology.js';
+import type { ActivityWatch } from './activity-watch.js';
+import type { ClientFailover } from './client-failover.js';
+import type { NodeAdmin } from './cluster-admin.js';
+import type { NodeConfig } from './config.js';
+import type { KnownStarts } from './known-starts.js';
+import type { NodeListener } from './node-listener.js';
+import type { NodeSettings } from './node-settings.js';
+
+export interface ControlEventsDeps {
+  readonly config: NodeConfig;
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+  readonly listener: NodeListener;
+  readonly store: DataPlane;
+  readonly service: RpcServer;
+  readonly settings: NodeSettings;
+  readonly topology: TopologyUpdates;
+  readonly admin: NodeAdmin;
+  readonly activity: ActivityWatch;
+  readonly starts: KnownStarts;
+  readonly pubSub: PubSub;
+  readonly failover: ClientFailover;
+  readonly updateFailover: () => void;
+}
+
+export class ControlEvents {
+  private readonly deps: ControlEventsDeps;
+  private readonly proposals: { readonly accepted: Counter; readonly refused: Counter };
+  /** The cluster view as last logged. A view also changes with addresses, which would only repeat the line. */
+  private loggedView = '';
+  private publishedMap: ClusterMap | undefined;
+  /** The view and the map from which the topology was last derived. */
+  private lastPublished: readonly [ClusterView | undefined, ClusterMap | undefined] = [undefined, undefined];
+
+  constructor(deps: ControlEventsDeps) {
+    this.deps = deps;
+    this.proposals = {
+      accepted: deps.metrics.counter('raftProposals', { result: 'accepted' }),
+      refused: deps.metrics.counter('raftProposals', { result: 'refused' }),
+    };
+  }
+
+  onEvents(events: readonly ControlEvent[]): void {
+    for (const event of events) if (event.type === 'view') this.deps.settings.onRegistry(event.view.registry?.entries);
+    this.deps.store.onEvents(events);
+    this.maybePublishTopology();
+    for (const event of events) {
+      if (event.type === 'view') this.onView(event.view);
+      else if (event.type === 'obstacle') this.deps.listener.onObstacle(event.message);
+      else if (event.type === 'users') this.onUsers(event.users);
+      else if (event.type === 'discovery') this.deps.failover.onView(event.view);
+      else if (event.type === 'unreachable') this.deps.failover.onUnreachable(event.primaries, performance.now());
+      else if (event.type === 'proposed') this.proposals.accepted.add();
+      else if (event.type === 'not-proposed') this.proposals.refused.add();
+      else if (event.type === 'connection-refused') {
+        this.deps.metrics.counter('refusedConnections', { reason: event.reason }).add();
+      }
+    }
+    this.maybePublishMap();
+    if (events.some(({ type }) => type === 'discovery' || type === 'users' || type === 'view'))
+      this.deps.updateFailover();
+  }
+
+  private onUsers(users: Users): void {
+    this.deps.service.access.setUsers(users);
+    this.deps.logger.info({ users: users.length }, 'user list loaded');
+    if (users.length === 0 || protectsNodes(this.deps.config.security)) return;
+    const message = 'users exist, but nodes cannot authenticate each other: forwarded requests are rejected';
+    this.deps.logger.error({}, `${message}; restart this node as before, with --cluster-secret-file or certificates`);
+  }
+
+  private maybePublishTopology(): void {
+    const { currentView, ecc } = this.deps.store;
+    if (currentView === this.lastPublished[0] && ecc?.map === this.lastPublished[1]) return;
+    this.lastPublished = [currentView, ecc?.map];
+    this.deps.topology.maybePublish();
+  }
+
+  private onView(view: ClusterView): void {
+    const { role, term, leader, up, size } = view;
+    const summary = [role, term, leader, up, size].join(' ');
+    if (summary !== this.loggedView) this.deps.logger.info({ role, term, leader, up, size }, 'cluster view changed');
+    this.loggedView = summary;
+    this.deps.starts.onView(view);
+    this.deps.admin.registry.onApplied(view.registry);
+    this.deps.service.publishedVersion = view.clusterVersion;
+    this.deps.pubSub.notifications.onSetting(view.keyEvents ?? '');
+    this.deps.activity.events.onView(view, Date.now());
+    this.deps.listener.onView(view, this.deps.store.ecc);
+  }
+
+  private maybePublishMap(): void {
+    const { currentView, ecc } = this.deps.store;
+    if (ecc === undefined || ecc.map === this.publishedMap || currentView === undefined) return;
+    const self = { nodeId: this.deps.config.nodeId, incarnation: ecc.incarnation };
+    const empty = groupsThatLost('began-empty', this.publishedMap, ecc.map, self).join(' ');
+    const lost = groupsThatLost('declared', this.publishedMap, ecc.map, self).join(' ');
+    const undone = groupsThatLost('undone', this.publishedMap, ecc.map, self).join(' ');
+    if (undone !== '') this.deps.logger.warn({ groups: undone }, UNDONE);
+    if (lost !== '') {
+      this.deps.logger.warn(
+        { groups: lost },
+        'a data loss was declared: the cluster continues with the data of the surviving nodes',
+      );
+    }
+    if (empty !== '') {
+      this.deps.logger.warn({ groups: empty }, 'all nodes have restarted without their data: the cluster starts empty');
+    }
+    this.publishedMap = ecc.map;
+    this.deps.activity.events.onMap(ecc.map, Date.now());
+    const epochs = ecc.map.groups.map(({ epoch }) => epoch).join(' ');
+    this.deps.logger.info({ mapIndex: ecc.mapIndex, epochs }, 'cluster map changed');
+    this.deps.listener.onView(currentView, ecc);
+  }
+}
