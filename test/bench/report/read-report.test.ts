@@ -33,6 +33,18 @@ describe('a report file', () => {
     );
   });
 
+  it('is refused with the path of an invalid item', () => {
+    const { total } = sampleRun();
+    const curve = { ...total, latency: { ...total.latency, curve: [[1]] } };
+    expect(() => read({ ...sampleRun(), total: curve })).toThrow(
+      /^x\.json\.total\.latency\.curve\[0\] is not two numbers/,
+    );
+    expect(() => read({ ...sampleRun(), load: { type: 'x' } })).toThrow('x.json.load.type is not one of closed, open');
+    expect(() => read({ ...sampleRun(), command: 'x'.repeat(2_001) })).toThrow(
+      'is not text of at most 2000 characters',
+    );
+  });
+
   it('is named when it cannot be read', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'dcache-test-'));
     try {

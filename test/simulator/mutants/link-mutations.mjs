@@ -24,7 +24,7 @@ export const LINK_MUTATIONS = [
     name: 'idle-links-are-not-watched',
     breaks: 'I66 a: the idle links of a node count too',
     scenario: 'a node loses all its data links, of which one is busy',
-    file: 'src/actors/shard-store.ts',
+    file: 'src/actors/ecc/data-peers.ts',
     find: 'this.links?.isResponsive(id) === true',
     put: 'this.links?.connectedTo(id) !== undefined',
   },
