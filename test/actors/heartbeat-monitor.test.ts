@@ -107,7 +107,7 @@ test('nothing is proposed before everything committed has been applied', async (
   expect(fixture.node.log.lastIndex()).toBe(entries);
 });
 
-test('one command of a group is under way at a time, the next follows when it has been applied', async () => {
+test('one command per group is in flight, and the next follows when it has been applied', async () => {
   await fixture.createGroups();
   const before = fixture.node.log.lastIndex();
   // Its earlier life leaves the group in which it leads nothing, then the new one joins there.
@@ -123,7 +123,7 @@ test('one command of a group is under way at a time, the next follows when it ha
   expect(fixture.node.log.lastIndex()).toBe(before + 2);
 });
 
-test('commands of several groups are under way together', async () => {
+test('commands of several groups are in flight together', async () => {
   await fixture.createGroups();
   const before = fixture.node.log.lastIndex();
   const { groups } = fixture.table.current;
@@ -143,7 +143,7 @@ test('a grant names the last entry of the log, committed or not', async () => {
   expect(fixture.heartbeat(2)?.mapIndex).toBe((reply?.mapIndex ?? 0) + 1);
 });
 
-test('no lease is granted when the newest confirmed question to the quorum is older than an election takes', async () => {
+test('no lease is granted if the newest quorum check is older than an election timeout', async () => {
   await fixture.createGroups();
   const confirm = async (ms: number): Promise<void> => {
     for (let passed = 0; passed < ms; passed += 50) {
@@ -158,7 +158,7 @@ test('no lease is granted when the newest confirmed question to the quorum is ol
   expect(fixture.heartbeat(1)?.leaseMs).toBe(leaseMs);
 });
 
-test('an answer to the question of another life or leadership is no contact', async () => {
+test('a quorum check of another incarnation or term does not count', async () => {
   await fixture.createGroups();
   await fixture.node.scheduler.advance(minElectionTimeoutMs + heartbeatMs);
   for (const number of [1, 2, 3]) fixture.heartbeat(number);
@@ -170,7 +170,7 @@ test('an answer to the question of another life or leadership is no contact', as
   expect(fixture.heartbeat(1)?.leaseMs).toBe(0);
 });
 
-test('the heartbeat of a life that is over is not answered', async () => {
+test('the heartbeat of an earlier incarnation is not answered', async () => {
   await fixture.createGroups();
   fixture.heartbeat(1, { ...life(1, 2) });
   expect(fixture.heartbeat(1, { ...life(1, 1) })).toBeUndefined();

@@ -27,7 +27,7 @@ beforeEach(() => {
   node = new LoneLeader(log);
 });
 
-test('what arrives in one turn is written to the log together', async () => {
+test('the messages of one iteration are written to the log together', async () => {
   await node.lead();
   log.batches.length = 0;
   for (let i = 1; i <= 5; i++) node.raft.propose(Uint8Array.of(9, i));
@@ -89,7 +89,7 @@ test.each([
     message: { type: 'append', prevIndex: 0, prevTerm: 0, entries: [entry(1, 5)], commit: 0 },
     says: /continued without committed entries,/,
   },
-] as const)('$what ends the node before it votes again', async ({ message, says }) => {
+] as const)('$what fails the node before it votes again', async ({ message, says }) => {
   await node.lead();
   const envelope = { to: 1, from: 2, term: 5 };
   node.raft.step([{ ...message, ...envelope }]);

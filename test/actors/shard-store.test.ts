@@ -47,7 +47,7 @@ describe('a node', () => {
     return cluster.node(1).looks - before;
   };
 
-  test('that has had nothing to do for a while wakes up twice a second, until it is asked something', async () => {
+  test('that is idle wakes up twice a second, until it gets a request', async () => {
     expect(await looksIn(100)).toBe(10);
     await cluster.scheduler.advance(200);
     expect(await looksIn(1_000)).toBe(2);
@@ -56,7 +56,7 @@ describe('a node', () => {
     expect(await looksIn(100)).toBe(2);
   });
 
-  test('that knows of somebody who learns wakes up every 10 ms', async () => {
+  test('with a learner in its groups wakes up every 10 ms', async () => {
     await cluster.tellMap(6, WITHOUT_N2);
     const joined = { type: 'join', group: 0, epoch: 2, member: life(2, 2), replaces: 0 } as const;
     await cluster.tellMap(7, applyAll(WITHOUT_N2, [joined]));
@@ -89,11 +89,11 @@ describe('three nodes', () => {
     expect(cluster.nodes.map(({ side }) => side.storeStats.keys)).toEqual([0, 0, 0]);
   });
 
-  test('keep links to those with whom they share a group', () => {
+  test('keep links to the nodes with which they share a group', () => {
     expect(cluster.node(1).peers).toEqual(['n2', 'n3']);
   });
 
-  test('tell where their memory is, in numbers that add up', async () => {
+  test('report their memory by purpose, in numbers that add up', async () => {
     await cluster.execute(1, set('a', 'x'.repeat(1_000)));
     for (const { side } of cluster.nodes) {
       const { bytes: total, bytesFor } = side.storeStats;
@@ -106,7 +106,7 @@ describe('three nodes', () => {
 test.each([
   ['it reads that it was removed', true],
   ['a snapshot skips that', false],
-])('a node that is taken out of a group can get another place there: %s', async (_, hearsOfLeaving) => {
+])('a node that is removed from a group can get another position in it: %s', async (_, hearsOfLeaving) => {
   // n9 is nobody: it takes the place of n3, at the parity position, and n3 that of n2.
   const [n3, n9] = [life(3), life(9)];
   const group = 0;
@@ -131,7 +131,7 @@ test.each([
 });
 
 describe('when a node dies', () => {
-  test('its partitions are served by others once the map says so, rebuilt from the rest', async () => {
+  test('its partitions are rebuilt and served by others once the map changes', async () => {
     const keys = keysIn('1.0', 40);
     for (const key of keys) void cluster.execute(1, set(key, key.repeat(200)), 0);
     await cluster.scheduler.advance(300);
@@ -152,7 +152,7 @@ describe('when a node dies', () => {
 });
 
 describe('a node that comes back', () => {
-  test('refills, is declared complete, and leads again what it held', async () => {
+  test('resyncs, is declared complete, and becomes primary of its partitions again', async () => {
     const keys = keysIn('1.0', 40);
     for (const key of keys) void cluster.execute(1, set(key, key.repeat(200)), 0);
     await cluster.scheduler.advance(300);
@@ -207,7 +207,7 @@ describe('the lease', () => {
 });
 
 describe('the control side', () => {
-  test('is told that the map is applied, and at once what a change may wait for', async () => {
+  test('learns that the map is applied, and immediately what a map change may depend on', async () => {
     const node = cluster.node(1);
     expect(node.confirmed).toEqual([5]);
     expect(node.reports.at(-1)).toMatchObject({ mapIndex: 5, letGo: [] });
@@ -221,7 +221,7 @@ describe('the control side', () => {
     expect(await cluster.execute(1, set(own, '1'))).toMatchObject({ applied: true });
   });
 
-  test('is told that the node leaves, and that it has let go when all that was accepted is answered', async () => {
+  test('learns that the node is leaving, and that it has released its partitions once all requests are answered', async () => {
     const node = cluster.node(1);
     const [own = '', other = ''] = keysIn('0.0', 2);
     let hasLeft = false;

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { AdaptiveTimeout } from '../../src/base/adaptive-timeout.js';
 
-test('twice the longest silence that ended well is borne, from the usual up to the most', () => {
+test('the timeout is twice the longest recent silence, between its default and its maximum', () => {
   const patience = new AdaptiveTimeout(700, 4, 60_000);
   expect(patience.limit(0)).toBe(700);
   patience.onHeardAfter(100, 1_000);

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { ByteSlab } from '../../src/base/bytes.js';
 
 describe('pieces of a slab', () => {
-  it('are zeroed, of the length that was asked for, and nobody else’s', () => {
+  it('are zeroed, have the requested length, and do not overlap', () => {
     const lengths = fc.oneof(fc.nat(300), fc.nat(3_000));
     fc.assert(
       fc.property(fc.array(lengths, { maxLength: 60 }), (wanted) => {

@@ -57,7 +57,7 @@ describe('of any pattern and text', () => {
   const somePattern = fc.string({ unit: fc.constantFrom(...'aabbc**?[[]^-\\'), maxLength: 12 });
   const someText = fc.string({ unit: letters, maxLength: 10 });
 
-  test('the same is said as by trying everything', () => {
+  test('the result agrees with exhaustive matching', () => {
     fc.assert(
       fc.property(somePattern, someText, (pattern, text) => {
         expect(matches(pattern, text)).toBe(plainlyMatches(pattern, text));
@@ -82,7 +82,7 @@ test('the prefix goes as far as the pattern is literal', () => {
   expect(['user:*', String.raw`a\*b?`, 'a[b]', 'all', '*a'].map(prefixOf)).toEqual(['user:', 'a*b', 'a', 'all', '']);
 });
 
-test('a hostile pattern looks at each byte of the text a few times only', () => {
+test('a hostile pattern examines each byte of the text only a few times', () => {
   let looks = 0;
   const text = new Proxy(new Uint8Array(2_000).fill(0x61), {
     get: (bytes, name) => {

@@ -28,7 +28,7 @@ describe('a cluster id', () => {
   );
 });
 
-test('a raft id is a positive safe integer: 0 means nobody', () => {
+test('a Raft id is a positive safe integer, and 0 means none', () => {
   expect([1, 2 ** 53 - 1].every(isRaftId)).toBe(true);
   expect([0, -1, 1.5, 2 ** 53, Number.NaN, Number.POSITIVE_INFINITY].some(isRaftId)).toBe(false);
 });

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { legible } from '../../src/base/legible.js';
 
-test('a sign that turns text round is shown by its number', () => {
+test('a bidirectional control character is shown by its code point', () => {
   expect(legible('invoice\u202egnp.exe')).toBe('invoice\\u202egnp.exe');
   expect(legible('שלום, 你好 🍒 <b>')).toBe('שלום, 你好 🍒 <b>');
 });

@@ -5,7 +5,7 @@ test.each(Object.entries(LIMITS))('%s is a positive whole number', (_name, limit
   expect(Number.isSafeInteger(limit) && limit > 0).toBe(true);
 });
 
-test('the largest key with the largest value passes every place between client and log', () => {
+test('the largest key with the largest value fits every limit between client and log', () => {
   const largest = LIMITS.maxKeyBytes + LIMITS.maxValueBytes;
   const places = [
     LIMITS.maxClientMessageBytes,

@@ -23,7 +23,7 @@ describe('bundle/', () => {
     expect(files.filter((file) => !existsSync(join(ROOT, file)))).toEqual([]);
   });
 
-  test('has the threads where those look for them who start them', () => {
+  test('has the threads at the paths from which they are started', () => {
     for (const file of [
       'bundle/node/control-thread.js',
       'bundle/node/log-thread.js',
@@ -39,7 +39,7 @@ describe('bundle/', () => {
     expect(existsSync(join(ROOT, 'bundle/adapters/codec-pool/worker.js'))).toBe(true);
   });
 
-  test('tells a module an address from which the project is as far away as from its source', () => {
+  test('gives a module a URL with the same path to the project root as its source', () => {
     const { stdout, stderr } = spawnSync(process.execPath, ['bin/dcache', '--version'], {
       cwd: ROOT,
       encoding: 'utf8',

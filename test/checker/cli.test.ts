@@ -37,7 +37,7 @@ const STALE = [
   '',
 ].join('\n');
 
-describe('the checker for people', () => {
+describe("the checker's command line", () => {
   it('passes a correct history', () => {
     const file = fileOf('correct.jsonl', correct());
     expect(run(file)).toMatchObject({ code: 0, error: '' });

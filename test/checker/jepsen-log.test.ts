@@ -20,7 +20,7 @@ describe('a Jepsen log', () => {
     ]);
   });
 
-  it('says nil for a register that was never written', () => {
+  it('reads nil for a register that was never written', () => {
     expect(outcomes(log('0 :invoke :read nil', '0 :ok :read nil'))).toEqual([
       { type: 'done', result: { type: 'read', value: null } },
     ]);
@@ -45,7 +45,7 @@ describe('a Jepsen log', () => {
     expect(outcomes(log('0 :invoke :write 1', '0 :fail :write 1'))).toEqual([{ type: 'not-done' }]);
   });
 
-  it('leaves the operation of a process open when the process goes on without a return', () => {
+  it('leaves an operation open if its process continues without a return', () => {
     const text = log('0 :invoke :write 1', '0 :invoke :read nil', '0 :ok :read 1');
     expect(outcomes(text)).toEqual([{ type: 'unknown' }, { type: 'done', result: { type: 'read', value: 1 } }]);
   });

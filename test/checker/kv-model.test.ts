@@ -24,7 +24,7 @@ describe('a key of dcache', () => {
     expect(possible(set('a'), get(null))).toBe(false);
   });
 
-  it('tells an empty value from a missing key', () => {
+  it('distinguishes an empty value from a missing key', () => {
     expect(possible(set(''), get(''))).toBe(true);
     expect(possible(set(''), get(null))).toBe(false);
   });
@@ -37,12 +37,12 @@ describe('a key of dcache', () => {
     expect(possible(set('a', 5), remove, set('b', 4))).toBe(false);
   });
 
-  it('leaves room for the versions of puts whose answer was lost', () => {
+  it('allows for the versions of puts whose reply was lost', () => {
     expect(possible(set('a', 5), lost({ type: 'set', value: 'b' }), set('c', 7))).toBe(true);
     expect(possible(set('a', 5), lost({ type: 'set', value: 'b' }), set('c', 6))).toBe(false);
   });
 
-  it('keeps a version once somebody has seen it', () => {
+  it('keeps a version once a client has seen it', () => {
     expect(possible(set('a'), get('a', 9), get('a', 9))).toBe(true);
     expect(possible(set('a'), get('a', 9), get('a', 10))).toBe(false);
   });
@@ -126,7 +126,7 @@ describe('a key of dcache', () => {
     );
   });
 
-  it('is missing or as it was after a loss that it may have been part of, and its versions go on', () => {
+  it('is missing or unchanged after a possible loss, and its versions keep increasing', () => {
     const loss: Exchange = [{ type: 'lose' }, { type: 'lose' }];
     expect(possible(set('a', 3), loss, get('a', 3))).toBe(true);
     expect(possible(set('a', 3), loss, get(null), get(null))).toBe(true);

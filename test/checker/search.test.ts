@@ -65,7 +65,7 @@ describe('the search', () => {
     expect(search(...writes, ...first, ...second).verdict).toBe('violation');
   });
 
-  it('takes operations that share a place for concurrent', () => {
+  it('treats operations with the same timestamp as concurrent', () => {
     expect(search(write(0, 1, [0, 5]), read(1, null, [5, 6])).verdict).toBe('linearizable');
     expect(search(write(0, 1, [0, 5]), read(1, null, [6, 7])).verdict).toBe('violation');
   });
@@ -98,7 +98,7 @@ describe('the search', () => {
     expect(searchLinearization(registerModel, operations, 2)).toMatchObject({ verdict: 'undecided', steps: 2 });
   });
 
-  it('is not led astray by hundreds of writes whose outcome nobody knows', () => {
+  it('copes with hundreds of writes of unknown outcome', () => {
     const lost = Array.from({ length: 400 }, (_, index) => lostWrite(index, 1000 + index, index));
     const answered = Array.from({ length: 200 }, (_, index) => {
       const place = 500 + index * 4;
@@ -127,7 +127,7 @@ describe('the search', () => {
     ).toBe('violation');
   });
 
-  it('takes little memory for long values that nobody saw', () => {
+  it('takes little memory for long values that were never read', () => {
     const lost = (id: number, input: KvInput): Operation<KvInput, KvResult> => {
       const places = { invokedAt: id, returnedAt: Infinity, invokedMs: id };
       return { id, client: `c${id}`, key: 'k', input, outcome: { type: 'unknown' }, ...places };

@@ -66,7 +66,7 @@ describe('a violation', () => {
     );
   });
 
-  it('that is too hard to shrink is still reported, and said not to be minimal', () => {
+  it('that is too hard to shrink is still reported, and marked as not minimal', () => {
     const events = generateEvents({ seed: 3, operations: 60, keys: 1, clients: 4, lostPerMille: 0 });
     const spoilt = withStaleRead(operationsOf(events), 5) ?? [];
     const counterexample = shrinkViolation(kvModel, onlyFailure(spoilt), { maxStepsPerAttempt: 3 });

@@ -37,6 +37,6 @@ test.each([
   [['127.0.0.1:7401'], '. Port 7401 is for HTTP; dcache commands use port 7101'],
   [['10.0.0.1:7503'], '. Port 7503 is for Redis clients; dcache commands use port 7103'],
   [['127.0.0.1:7101', 'n1:80'], ''],
-])('of %j is told: "%s"', (addresses, hint) => {
+])('of %j is reported as "%s"', (addresses, hint) => {
   expect(portHint(addresses)).toBe(hint);
 });

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { sampleRun } from '../bench/report/sample-reports.js';
 import { commandHere } from '../support/command-here.js';
 
-test('a page replaces no other one that nobody has named, and never the report', async () => {
+test('a page overwrites another only if that is named explicitly, and never the report', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'dcache-report-'));
   const report = async (...args: string[]): Promise<string> => {
     const { stdout, stderr } = await commandHere(['bench', 'report', 'run.json', ...args], { cwd: folder });

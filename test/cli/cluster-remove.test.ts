@@ -49,7 +49,7 @@ async function remove(node: string, answers: Answers): Promise<{ readonly result
   return { result, said: log.mock.calls.flat().join('\n') };
 }
 
-test('a node that is out when its removal is asked for again has been removed', async () => {
+test('a node that is gone when its removal is repeated counts as removed', async () => {
   const moving: ClusterReport = {
     ...BEFORE,
     nodes: BEFORE.nodes.map((node) =>
@@ -67,7 +67,7 @@ test('a node that is out when its removal is asked for again has been removed', 
   });
 });
 
-test('one that is out as soon as its removal has taken too long is not asked for again', async () => {
+test('a node that is gone after a timed-out removal is not removed again', async () => {
   const answers: Answers = { reports: [BEFORE, WITHOUT_N3], removals: ['DEADLINE_EXCEEDED'] };
   expect(await remove('n3', answers)).toMatchObject({ result: { removed: true } });
 });

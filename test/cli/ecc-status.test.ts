@@ -86,14 +86,14 @@ const inZones = (...zones: readonly string[]): ClusterReport =>
   );
 const cells = (line: string | undefined): string[] => line?.trim().split(/\s{2,}/) ?? [];
 
-test('programs are told how many nodes and zones may fail, while everything is served', () => {
+test('the JSON output has the tolerated failures of nodes and zones while all groups serve', () => {
   expect(faultToleranceOf(inZones('a', 'a', 'b'))).toEqual({ nodesMayFail: 1, zonesMayFail: 0 });
   expect(faultToleranceOf(inZones('a', 'a', 'a'))).toEqual({ nodesMayFail: 1 });
   expect(faultToleranceOf(report([node(1), down(2), down(3)]))).toEqual({});
 });
 
 describe('cluster status', () => {
-  test('shows lease, groups in sync and bytes by what they are held for, and the sums', () => {
+  test('shows the lease, the groups in sync, and the bytes by purpose with their sums', () => {
     const [head, first, , , total] = statusTable(report([node(1), node(2), node(3)])).split('\n');
     expect(cells(head)).toEqual([
       ...['node', 'pid', 'client', 'role', 'lease', 'in sync', 'keys'],
@@ -109,7 +109,7 @@ describe('cluster status', () => {
     ]);
   });
 
-  test('of a node that has been started anew says that it is not in sync, and has no lease', () => {
+  test('shows that a restarted node is not in sync and has no lease', () => {
     const { incarnation } = life(2, 2);
     const anew = node(2, {
       ecc: {
@@ -130,7 +130,7 @@ describe('cluster status', () => {
     expect(row.slice(4, 6)).toEqual(['none', '0 of 3']);
   });
 
-  test('says which node has too little memory to refill, the way out, and when it tries again', () => {
+  test('shows which node has too little memory to resync, the remedy, and when it retries', () => {
     const { ecc } = node(3);
     if (ecc === undefined) throw new Error('a node that is up tells of ecc mode');
     const small = node(3, { ecc: { ...ecc, refillPauseMs: 8_000 } });
@@ -140,7 +140,7 @@ describe('cluster status', () => {
     );
   });
 
-  test('says that the places of a node that is gone wait while nobody has room for them', () => {
+  test('shows that the positions of a removed node wait while no node has memory for them', () => {
     const { ecc } = node(4);
     if (ecc === undefined) throw new Error('a node that is up tells of ecc mode');
     const told = (mostPlaces: number, clusterVersion: number, isMember = true) =>
@@ -163,7 +163,7 @@ describe('cluster status', () => {
     expect(told(0, 1)).toMatch(/^DEGRADED: cluster /);
   });
 
-  test('says how far a node is that refills', () => {
+  test('shows the progress of a resync', () => {
     const transfer = {
       group: 0,
       position: 0,
@@ -215,7 +215,7 @@ test.each<[string, string, ClusterReport]>([
 });
 
 describe('cluster map', () => {
-  test('has a row for every group: who holds each position, and who leads it for it', () => {
+  test('has a row for every group, with the holder and the acting primary of each position', () => {
     const group = groupOf(newMap(2, 1));
     const joining = [{ ...life(2, 2), joinIndex: 8 }];
     const changed = { ...group, epoch: 2, inSync: [life(1), life(3)], joining, acting: [null, nodeId(3)] };
@@ -233,7 +233,7 @@ describe('cluster map', () => {
   });
 });
 
-describe('a report tells of loss', () => {
+describe('a report shows a data loss', () => {
   const declared = (loss: string): MapReport => {
     const map = reportMap(newMap(2, 1), 9);
     return { ...map, groups: map.groups.map((group) => ({ ...group, loss })) };

@@ -33,7 +33,7 @@ test('a definite no is no error', () => {
   expect(stderr).toBe('no such key: fruit\n');
 });
 
-test('a defect is called one, and its stack is shown only with --debug', () => {
+test('a defect is labelled as such, and its stack is shown only with --debug', () => {
   const defect = new TypeError('x is not a function');
   expect(report(defect)).toBe(70);
   expect(stderr).toBe('error: x is not a function\nThis is a bug in dcache. --debug shows the stack trace.\n');

@@ -60,7 +60,7 @@ function start(changed: Partial<DictionaryMakerDeps> = {}): DictionaryMaker {
   return maker;
 }
 
-test('a dictionary is made from values that are stored here, and offered', async () => {
+test('a dictionary is trained on local values and proposed', async () => {
   start();
   await scheduler.advance(15);
   expect(jobs).toHaveLength(1);
@@ -69,7 +69,7 @@ test('a dictionary is made from values that are stored here, and offered', async
   expect(commands).toEqual([{ type: 'open-dictionary', number: 1, bytes: Uint8Array.of(1, 2) }]);
 });
 
-test('another one comes later, if it saves a tenth more', async () => {
+test('a new dictionary is proposed later if it saves a tenth more', async () => {
   start();
   await scheduler.advance(900);
   expect(jobs).toHaveLength(1);
@@ -82,7 +82,7 @@ test('another one comes later, if it saves a tenth more', async () => {
   expect(commands[1]).toMatchObject({ type: 'open-dictionary', number: 2 });
 });
 
-test('another one comes soon where much has been written since, and after trials in vain later and later', async () => {
+test('retraining follows soon after many writes, and backs off after trials without gain', async () => {
   trial = { share: 1, presentShare: 1 };
   start({ timings: { ...TIMINGS, againMs: 10_000 } });
   await scheduler.advance(100);
@@ -101,7 +101,7 @@ test('another one comes soon where much has been written since, and after trials
   expect(jobs).toHaveLength(3);
 });
 
-test('so does one where what is stored has grown by a third, in however few segments', async () => {
+test('retraining also follows when the data has grown by a third, even within few segments', async () => {
   const growing = new SegmentStore({ hash: store.partition.hash });
   const fill = (from: number, to: number): void => {
     for (let i = from; i < to; i++) growing.set(bytes(`k${i}`), new Uint8Array(1_000), i + 1, 0);
@@ -115,7 +115,7 @@ test('so does one where what is stored has grown by a third, in however few segm
   expect(jobs).toHaveLength(2);
 });
 
-test('only the leader makes any, and only where there is something to save', async () => {
+test('only the leader trains, and only if a dictionary saves memory', async () => {
   leads = false;
   start();
   start({ leads: () => true, stores: () => [smallStore()] });
@@ -123,14 +123,14 @@ test('only the leader makes any, and only where there is something to save', asy
   expect(jobs).toHaveLength(0);
 });
 
-test('a leader that does not compress closes the dictionary, so that nobody goes on with it', async () => {
+test('a leader with compression off closes the dictionary, so that no node keeps using it', async () => {
   dictionaries = applyDictionaryCommand(dictionaries, { type: 'open-dictionary', number: 1, bytes: Uint8Array.of(1) });
   start({ isOn: false });
   await scheduler.advance(50);
   expect(commands).toEqual([{ type: 'close-dictionary', number: 1 }]);
 });
 
-test('a trial that fails is no reason to stop: values stay as they are, and another one comes', async () => {
+test('a failed trial leaves values uncompressed, and is repeated', async () => {
   start({ tryDictionary: () => Promise.reject(new Error('the thread died')) });
   await scheduler.advance(50);
   expect(commands).toEqual([]);

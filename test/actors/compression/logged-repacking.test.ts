@@ -66,7 +66,7 @@ function repackAll(): readonly string[] {
   return keys;
 }
 
-test('what was stored before there was a dictionary is packed, but for keys that are excepted', () => {
+test('values that predate the dictionary are compressed, except for excluded keys', () => {
   expect(repackAll()).toEqual([]);
   put('a');
   put('csrf:1');
@@ -74,7 +74,7 @@ test('what was stored before there was a dictionary is packed, but for keys that
   expect(repackAll()).toEqual(['a']);
 });
 
-test('a dictionary goes when everything is packed with the next one', () => {
+test('a dictionary is dropped once all values are compressed with the next one', () => {
   open(1);
   put('a');
   expect(repackAll()).toEqual([]);
@@ -85,7 +85,7 @@ test('a dictionary goes when everything is packed with the next one', () => {
   expect(proposed).toEqual([{ type: 'drop-dictionary', number: 1 }]);
 });
 
-test('with a dictionary that is to go comes something to log, which says when that is applied', () => {
+test('dropping a dictionary logs an entry that marks when the drop is applied', () => {
   open(1);
   put('a');
   open(2);

@@ -24,7 +24,7 @@ const set = (key: string): Extract<KeyWrite, { type: 'set' }> => ({
   returnOld: false,
 });
 
-test('sets are packed, alone and in transactions', () => {
+test('sets are compressed, alone and in transactions', () => {
   const packed = { ...set('a'), value: packer.pack(VALUE, 1_000), isPacked: true };
   expect(writes().of(set('a'))).toEqual(packed);
   const get = { type: 'get', key: bytes('a') } as const;
@@ -32,13 +32,13 @@ test('sets are packed, alone and in transactions', () => {
   expect(writes().of(together)).toEqual({ ...together, requests: [get, packed] });
 });
 
-test('values of keys that are named never are, nor any where it is off', () => {
+test('values of excluded keys are never compressed, nor any while compression is off', () => {
   for (const key of ['csrf:1', 'tokens:']) expect(writes().of(set(key))).toEqual(set(key));
   expect(writes().of(set('csrf'))).toMatchObject({ isPacked: true });
   expect(writes(false).of(set('a'))).toEqual(set('a'));
 });
 
-test('what changes a part of a value has that part as it is', () => {
+test('a partial write is not compressed', () => {
   const append: KeyWrite = { type: 'append', key: bytes('a'), value: VALUE };
   expect(writes().of(append)).toBe(append);
 });

@@ -47,7 +47,7 @@ test('an empty list of users is emitted too, immediately if the node has caught 
   expect(emitted).toEqual([NO_USERS]);
 });
 
-test('the question is repeated until it is answered, and an answer to another life is none', () => {
+test('the request is repeated until it is answered, and a reply to another incarnation is ignored', () => {
   for (let tick = 0; tick < 10; tick++) keyEvents.onTick();
   expect(asked).toHaveLength(2);
   const context = asked[0] ?? new Uint8Array();

@@ -15,12 +15,12 @@ beforeEach(() => {
   timer.start();
 });
 
-test('in a thread that sleeps it wakes up by itself, a little later than in company', async () => {
+test('in an idle thread it fires by itself, slightly later than with other work', async () => {
   await scheduler.advance(250);
   expect(doneAtMs).toEqual([0, 112.5, 225]);
 });
 
-test('it goes along with what wakes the thread from three quarters of its period on, and counts anew from there', async () => {
+test('after three quarters of its period it fires with any other wake-up, and restarts from there', async () => {
   for (const ms of [50, 24, 1, 74, 1]) {
     await scheduler.advance(ms);
     timer.onAwake();
@@ -30,7 +30,7 @@ test('it goes along with what wakes the thread from three quarters of its period
   expect(doneAtMs).toEqual([0, 75, 150, 262.5]);
 });
 
-test('stopped, it does nothing until it is started again', async () => {
+test('a stopped timer does nothing until it is restarted', async () => {
   timer.stop();
   await scheduler.advance(1_000);
   timer.onAwake();

@@ -15,7 +15,7 @@ beforeEach(() => {
   outbox = new EventOutbox(scheduler, (event) => sent.push(event));
 });
 
-test('what can wait leaves ahead of the next event that cannot', () => {
+test('deferred events are sent before the next urgent one', () => {
   outbox.emitLater(proposed(1));
   outbox.emitLater(proposed(2));
   expect(sent).toEqual([]);
@@ -23,7 +23,7 @@ test('what can wait leaves ahead of the next event that cannot', () => {
   expect(sent).toEqual([proposed(1), proposed(2), COMMITTED]);
 });
 
-test('without such an event it leaves a few milliseconds later, once', async () => {
+test('without an urgent event, deferred ones are sent once after a few milliseconds', async () => {
   outbox.emitLater(proposed(1));
   await scheduler.advance(MAX_WAIT_MS - 1);
   expect(sent).toEqual([]);

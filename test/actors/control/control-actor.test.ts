@@ -107,7 +107,7 @@ beforeEach(() => {
 
 const heartbeat: PeerMessage = { type: 'heartbeat', to: 1, from: 2, term: 1, commit: 0, readCounter: 0 };
 
-test('an answer to a read of an earlier life is no answer to the read of that ticket now', async () => {
+test('a read reply for an earlier incarnation does not answer a current read with the same ticket', async () => {
   await node.hear(heartbeat);
   node.control.submit({ proposals: [], reads: [1], applied: 0 });
   await node.scheduler.settle();
@@ -125,7 +125,7 @@ test('an answer to a read of an earlier life is no answer to the read of that ti
   expect(node.events).toContainEqual({ type: 'read-ready', ticket: 1, index: 7 });
 });
 
-test('a log that cannot be read when a peer speaks of it ends the node, not the stream of the peer', async () => {
+test("a log read that fails during a peer's message fails the node, and not the peer's stream", async () => {
   const damage = new DcacheError('DATA_CORRUPT', 'the record of entry 0 is damaged');
   node.log.damage = damage;
   await node.hear({ type: 'append', to: 1, from: 2, term: 1, prevIndex: 0, prevTerm: 0, entries: [], commit: 0 });

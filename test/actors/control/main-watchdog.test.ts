@@ -19,7 +19,7 @@ test('a main thread hangs when its pulse has not changed for longer than the lim
   expect(told).toEqual([true, false, true]);
 });
 
-test('this thread having been away itself does not make the other one hang', () => {
+test('a stall of the control thread does not make the main thread count as hung', () => {
   let pulse = 1;
   const watch = new MainWatchdog(
     () => pulse,

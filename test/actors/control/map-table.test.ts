@@ -31,7 +31,7 @@ test('map commands are applied, entries for others are not', () => {
   expect(table.current).toEqual(newMap(2, 1));
 });
 
-test('a snapshot takes the place of the map, none at all that of the beginning', () => {
+test('a snapshot replaces the map, and a missing snapshot restores the initial one', () => {
   const file = { name: snapshotName(5, 1, 0), bytes: 0, checksum: 0 };
   const snapshot: Snapshot = {
     metadata: { index: 5, term: 1, confState: EMPTY_CONF_STATE },

@@ -5,7 +5,7 @@ import type { Entry } from '../../../src/raft/types.js';
 
 const entry = (index: number, data: Uint8Array): Entry => ({ type: 'normal', term: 1, index, data });
 
-test('entries that lie in a large message take no more to the other thread than they are', () => {
+test('entries within a large message transfer only their own bytes to the other thread', () => {
   const message = new Uint8Array(1_000_000).map((_, i) => i);
   const entries = [
     entry(1, message.subarray(10, 110)),
@@ -18,7 +18,7 @@ test('entries that lie in a large message take no more to the other thread than 
   expect(message.length).toBe(1_000_000);
 });
 
-test('small ones are copied on the way', () => {
+test('small entries are copied', () => {
   const event = committedEvent([entry(1, Uint8Array.of(1, 2))]);
   expect(handedOver([event])).toEqual([]);
 });

@@ -46,7 +46,7 @@ beforeEach(async () => {
   office = new UserAdmin({ raft: node.raft, members, users, scheduler: node.scheduler });
 });
 
-test('a change is answered when it is in force, by the log', async () => {
+test('a change is answered once it is applied', async () => {
   let answered = false;
   const change = office.change(admin('ann')).then(() => (answered = true));
   await node.scheduler.settle();
@@ -58,7 +58,7 @@ test('a change is answered when it is in force, by the log', async () => {
   expect(names()).toEqual([]);
 });
 
-test('a cluster with a node of 0.1.0 is told what it takes, and its log stays as that node reads it', async () => {
+test('a cluster with a node of 0.1.0 refuses with the required upgrade, and its log stays readable for that node', async () => {
   version = 1;
   node.committed.length = 0;
   expect(await settled(office.change(admin('ann')))).toMatchObject({
@@ -68,7 +68,7 @@ test('a cluster with a node of 0.1.0 is told what it takes, and its log stays as
   expect(node.committed).toEqual([]);
 });
 
-test('changes that come together are planned one after the other', async () => {
+test('concurrent changes are planned in sequence', async () => {
   const outcomes = Promise.all([
     settled(office.change(admin('ann'))),
     settled(office.change({ name: 'app', role: 'write' })),
@@ -79,7 +79,7 @@ test('changes that come together are planned one after the other', async () => {
   expect(names()).toEqual(['ann', 'app']);
 });
 
-test('with the leadership goes what is known: one that was proposed may be in force, one that waited is not', async () => {
+test('after a loss of leadership a proposed change has an unknown outcome, and a queued one is not applied', async () => {
   const first = office.change(admin('ann')).catch((error: unknown) => error);
   const second = office.change(admin('bob')).catch((error: unknown) => error);
   await node.scheduler.settle();

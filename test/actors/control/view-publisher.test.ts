@@ -51,7 +51,7 @@ test('in ecc mode k nodes as well, whether they vote or not', () => {
   expect(presence({ ...five, up: [2] })).toEqual({ size: 5, needed: 3, up: 2, missing: ['n3', 'n4', 'n5'] });
 });
 
-test('who has lost its vote for being away is still missing', () => {
+test('a node that lost its vote while it was down still counts as missing', () => {
   expect(presence({ voters: [1, 2, 4, 5, 6], learners: [3], up: [2, 4, 5, 6], k: 3 })).toEqual({
     size: 6,
     needed: 3,

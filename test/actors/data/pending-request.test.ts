@@ -41,7 +41,7 @@ function watch(promise: Promise<unknown>): { outcome: unknown } {
   return watched;
 }
 
-test('a request is routed at once, counted while it is under way, and answered', async () => {
+test('a request is routed immediately, counted while in flight, and answered', async () => {
   const reply = accept();
   expect([routed.length, requests.count, requests.bytes]).toEqual([1, 1, 1]);
   routed[0]?.done(MISS);
@@ -57,7 +57,7 @@ test('only the first settlement counts', async () => {
   expect(requests.count).toBe(0);
 });
 
-test('a request that is taken in anew hears nothing more of the node that was asked before', async () => {
+test('a renewed request ignores the reply of the node that was asked before', async () => {
   const reply = accept();
   const [before] = routed as [PendingRequest];
   const after = requests.renew(before);
@@ -103,7 +103,7 @@ test('bytes are bounded as well as numbers', async () => {
   await Promise.allSettled(replies);
 });
 
-test('is drained when the last request is settled, at once when there is none', async () => {
+test('draining ends when the last request is settled, or immediately if there is none', async () => {
   await requests.drained();
   const replies = [accept(), accept()];
   const drained = watch(requests.drained());

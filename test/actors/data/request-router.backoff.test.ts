@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { RetryBackoff } from '../../../src/actors/data/request-router.js';
 import { pendingRequest } from '../../support/callers.js';
 
-test('a request looks again soon, and then less and less often, each by its own count', () => {
+test('each request is rerouted with its own exponential backoff', () => {
   const backoff = new RetryBackoff(20);
   const [first, second] = [pendingRequest({ type: 'count' }), pendingRequest({ type: 'count' })];
   expect(Array.from({ length: 6 }, () => backoff.waitMs(first))).toEqual([2, 4, 8, 16, 20, 20]);

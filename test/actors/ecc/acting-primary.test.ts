@@ -44,7 +44,7 @@ async function expectValues(roundOf: (at: number) => number): Promise<void> {
 
 const failures = (): unknown[] => cluster.nodes.flatMap((node) => node.failures);
 
-test('values written over while a data holder is away leave no more behind than else: what was folded is cleaned as well', async () => {
+test('overwrites while a data holder is down leave no extra dead bytes, because folded segments are cleaned too', async () => {
   await overwrite(0);
   await loseN2(cluster);
   const table = tableOf(cluster, ACTING);
@@ -68,7 +68,7 @@ test('values written over while a data holder is away leave no more behind than 
 });
 
 describe('in the background', () => {
-  test('segments of a holder that stays away are rebuilt, not before the delay', async () => {
+  test('the segments of a holder that stays down are rebuilt after the delay', async () => {
     await overwrite(0);
     await loseN2(cluster);
     const dropped = tableOf(cluster, ACTING).droppedCount;
@@ -83,7 +83,7 @@ describe('in the background', () => {
   });
 });
 
-test('a bit that has flipped in a segment that is cleaned or released lives on in no copy and reaches no parity shard', async () => {
+test('a flipped bit in a cleaned or released segment reaches no copy and no parity shard', async () => {
   await overwrite(0);
   const table = tableOf(cluster, 2);
   const flipped = [...table.all()].filter(({ state }) => state === 'sealed');

@@ -53,7 +53,7 @@ async function damageOne(map: ClusterMap): Promise<number> {
   return segment.number;
 }
 
-test('it is told as a loss, and nothing is given up before that is declared; then its keys are misses, and can be written', async () => {
+test('it is reported as a loss, and its keys become writable misses only once that is declared', async () => {
   const number = await damageOne(MAP);
   const first = await readAll();
   const lost = KEYS.filter((_, i) => isUndecodable(first[i]));
@@ -80,7 +80,7 @@ test('it is told as a loss, and nothing is given up before that is declared; the
     expect(outcome).toMatchObject({ value: valueOf(KEYS[i] ?? '') });
 });
 
-test('a loss that was declared before is another one', async () => {
+test('an earlier declaration does not cover a new loss', async () => {
   const survivors = [1, 2, 3].map((number) => life(number));
   const earlier = applyAll(MAP, [{ type: 'accept-loss', group: 1, epoch: 1, survivors, beginners: [] }]);
   await cluster.tellMap(6, earlier);

@@ -99,11 +99,11 @@ describe('flush', () => {
     expect(await flushAll(3, FLUSH, flushing([]))).toEqual({ type: 'flush', removed: 30 });
   });
 
-  test('that no partition has done is not done', async () => {
+  test('that fails in all partitions is not applied', async () => {
     await expect(flushAll(3, FLUSH, flushing([0, 1, 2]))).rejects.toMatchObject({ code: 'NO_LEADER' });
   });
 
-  test('that some partitions have done is neither done nor not done', async () => {
+  test('that succeeds in some partitions has an unknown outcome', async () => {
     await expect(flushAll(3, FLUSH, flushing([1]))).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
   });
 });

@@ -110,13 +110,13 @@ const set = (group: number, position: number): KvRequest => {
 const REPLY: KvReply = { type: 'get', value: null, version: 0 };
 
 describe('a request for a key', () => {
-  test('goes to the service here when this node is the primary', () => {
+  test('goes to the local service if this node is the primary', () => {
     execute(get(0, 0));
     expect([...served.keys()]).toEqual(['0.0']);
     expect(forwarded).toEqual([]);
   });
 
-  test('goes to the node that the map names otherwise, and its answer back', async () => {
+  test('is otherwise forwarded to the primary that the map names', async () => {
     const request = execute(get(1, 0));
     expect(forwarded[0]).toMatchObject({ address: '127.0.0.1:7102', request: get(1, 0) });
     forwarded[0]?.resolve(REPLY);
@@ -124,7 +124,7 @@ describe('a request for a key', () => {
     expect(request.outcome).toEqual(REPLY);
   });
 
-  test('that was forwarded here by mistake is refused, not done', async () => {
+  test('that was forwarded to the wrong node is refused without effect', async () => {
     const request = execute(set(1, 0), { forwardedHere: true });
     await scheduler.settle();
     expect(request.outcome).toMatchObject({ code: 'WRONG_NODE', outcome: 'not-done' });
@@ -132,7 +132,7 @@ describe('a request for a key', () => {
   });
 
   test.each(['WRONG_NODE', 'NO_LEADER', 'UNREACHABLE', 'SHUTTING_DOWN'] as const)(
-    'looks again after %s elsewhere, until its time has run out',
+    'is rerouted after %s until its deadline',
     async (code) => {
       const request = execute(set(1, 0));
       forwarded[0]?.reject(new DcacheError(code, 'not me'));
@@ -155,7 +155,7 @@ describe('a request for a key', () => {
     expect(forwarded.map(({ request }) => request.type)).toEqual(['get']);
   });
 
-  test('that nobody answers is unknown when it is a write', async () => {
+  test('that gets no reply has an unknown outcome if it is a write', async () => {
     const write = execute(set(1, 0));
     await scheduler.advance(5_100);
     expect(write.outcome).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'unknown' });
@@ -163,7 +163,7 @@ describe('a request for a key', () => {
 });
 
 describe('while a partition changes its primary', () => {
-  test('a read under way to the old one is asked again of the new one', async () => {
+  test('a read in flight to the old primary is resent to the new one', async () => {
     const read = execute(get(1, 0));
     router.onMap(WITHOUT_N2);
     expect([...served.keys()]).toEqual(['1.0']);
@@ -185,7 +185,7 @@ describe('while a partition changes its primary', () => {
     expect([...served.keys()]).toEqual(['1.0']);
   });
 
-  test('a request that a service gives back goes where the map says when that has changed', () => {
+  test('a request that a service returns is rerouted when the map changes', () => {
     execute(set(0, 0));
     const [pending] = served.get('0.0') ?? [];
     if (pending === undefined) throw new Error('not served');
@@ -196,8 +196,8 @@ describe('while a partition changes its primary', () => {
   });
 });
 
-describe('when nobody can serve', () => {
-  test('requests fail at once while fewer nodes are up than are needed, and say how many', async () => {
+describe('when no node can serve', () => {
+  test('requests fail immediately while too few nodes are up, with their number', async () => {
     const parked = (router.onMap(EMPTY_MAP), execute(get(0, 0)));
     router.onView({ ...VIEW, up: 1, missing: ['n2', 'n3'] });
     await scheduler.settle();
@@ -221,7 +221,7 @@ describe('when nobody can serve', () => {
   });
 });
 
-test('what one other node refuses does not keep a node that follows a leader from serving', () => {
+test("one peer's rejection does not stop a node that follows a leader from serving", () => {
   router.onObstacle('n3 is started with another code');
   expect(router.notServing).toBeUndefined();
   router.onView({ ...VIEW, leader: 0 });
@@ -229,7 +229,7 @@ test('what one other node refuses does not keep a node that follows a leader fro
 });
 
 describe('a request for all partitions', () => {
-  test('asks each of them, here and elsewhere, by its number', async () => {
+  test('is sent to each local and remote partition by its number', async () => {
     const count = execute({ type: 'count' });
     expect([...served.keys()].sort()).toEqual(['0.0', '2.1']);
     expect(forwarded.map(({ request }) => request)).toEqual(
@@ -247,14 +247,14 @@ describe('a request for all partitions', () => {
     expect(forwarded).toEqual([]);
   });
 
-  test('is refused for a partition that there is not', async () => {
+  test('is refused for a partition that does not exist', async () => {
     const request = execute({ type: 'flush', partition: 6 }, { forwardedHere: true });
     await scheduler.settle();
     expect(request.outcome).toMatchObject({ code: 'INVALID_ARGUMENT' });
   });
 });
 
-test('a node that drains finishes what is under way and takes nothing more', async () => {
+test('a draining node completes the requests in flight and accepts no more', async () => {
   const under = execute(get(0, 0));
   let drained = false;
   void router.drain().then(() => (drained = true));
@@ -276,7 +276,7 @@ describe('while too few members of a group are up', () => {
     router.onUnavailableGroups();
   };
 
-  test('requests for who may return fail with what is missing, others go on', async () => {
+  test('requests fail with the missing nodes if these may return, and other groups serve', async () => {
     trouble();
     const request = execute(get(1, 0));
     execute(get(0, 0));
@@ -286,7 +286,7 @@ describe('while too few members of a group are up', () => {
     expect(router.notServing).toContain('group 1 is waiting for n2');
   });
 
-  test('requests for who cannot return fail with DATA_LOSS and the way out', async () => {
+  test('requests fail with DATA_LOSS and the remedy if the nodes cannot return', async () => {
     trouble({ over: [name(2)], silent: [], isLost: true });
     const request = execute(set(1, 0));
     await scheduler.settle();
@@ -294,7 +294,7 @@ describe('while too few members of a group are up', () => {
     expect(request.outcome).toMatchObject({ message: expect.stringContaining('--accept-data-loss') as string });
   });
 
-  test('a word about another epoch than that of the map counts for nothing', () => {
+  test('a report about another epoch is ignored', () => {
     trouble({ epoch: 2 });
     execute(get(1, 0));
     expect(forwarded).toHaveLength(1);

@@ -25,7 +25,7 @@ beforeEach(() => {
   handOver = new HandOver({ group: 0, replica, logger: NULL_LOGGER, services: () => services });
 });
 
-test('the group is let go of, once, when all that is led there is drained', () => {
+test('the group is released once, when all its local partitions are drained', () => {
   handOver.begin(3, 0);
   expect(services.map(({ draining }) => draining)).toEqual([true, true]);
   for (const service of services) {
@@ -38,19 +38,19 @@ test('the group is let go of, once, when all that is led there is drained', () =
   expect(letGo).toEqual([3]);
 });
 
-test('a request for another epoch is of a plan that is over', () => {
+test('a request for another epoch is ignored', () => {
   handOver.begin(2, 0);
   expect(services.some(({ draining }) => draining)).toBe(false);
 });
 
-test('a new epoch makes an end of it: whoever still leads serves again', () => {
+test('a new epoch cancels the handover, and remaining primaries serve again', () => {
   handOver.begin(3, 0);
   replica.epoch = 4;
   expect(handOver.step(1)).toBe(false);
   expect(services.map(({ draining }) => draining)).toEqual([false, false]);
 });
 
-test('what cannot be drained in reasonable time is served again until it is asked for anew', () => {
+test('a partition that does not drain in time serves again until the next request', () => {
   handOver.begin(3, 0);
   expect(handOver.step(499)).toBe(false);
   expect(services[0]?.draining).toBe(true);

@@ -22,7 +22,7 @@ async function begin(): Promise<void> {
   await scheduler.settle();
 }
 
-test('is over when the node is out of every group', async () => {
+test('ends when the node has left every group', async () => {
   expect(leave.isLeaving).toBe(false);
   await begin();
   for (let count = 0; count < 3; count++) {
@@ -39,14 +39,14 @@ test.each([
   ['there are no groups', () => leave.onKnown(EMPTY_MAP, false)],
   ['nobody could take the node out', () => leave.onKnown(MAP, true)],
   ['the others cannot do without it', () => leave.onRefused()],
-])('is over when %s', async (_, tell) => {
+])('ends when %s', async (_, tell) => {
   await begin();
   tell();
   await scheduler.settle();
   expect(hasLeft).toBe(true);
 });
 
-test('goes on for as long as another node learns what this one has', async () => {
+test('continues while another node resyncs from this one', async () => {
   const learning = withFirstNodeBack(newMap(2, 1));
   leave = new Leave(life(2), scheduler);
   await begin();
@@ -58,7 +58,7 @@ test('goes on for as long as another node learns what this one has', async () =>
   expect(hasLeft).toBe(true);
 });
 
-test('is given up in the end', async () => {
+test('times out eventually', async () => {
   await begin();
   leave.onKnown(MAP, false);
   await scheduler.advance(9_999);

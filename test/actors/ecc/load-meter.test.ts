@@ -4,7 +4,7 @@ import { LoadMeter } from '../../../src/actors/ecc/load-meter.js';
 const SECOND = 1_000;
 const MINUTE = 60 * SECOND;
 
-describe('the load of places', () => {
+describe('the load of shard positions', () => {
   let nowMs = 0;
   let cpuTimeMs = 0;
   let meter = new LoadMeter(() => 0);
@@ -30,7 +30,7 @@ describe('the load of places', () => {
 
   const processorOf = (group: number): number => meter.loads.find((load) => load.group === group)?.processor ?? -1;
 
-  test('is their memory, and the processor time of the node by the requests that each answers', () => {
+  test("is their memory, and the node's CPU time divided by their requests", () => {
     pass(20 * SECOND, 0.5, { 1: 300, 2: 100, 3: 0 });
     expect(meter.loads).toEqual([
       { group: 1, bytes: 100, processor: 375_000 },
@@ -39,7 +39,7 @@ describe('the load of places', () => {
     ]);
   });
 
-  test('is an average over minutes: a short rush hardly counts', () => {
+  test('is averaged over minutes, so that a burst hardly counts', () => {
     pass(20 * MINUTE, 0.5, { 1: 100, 2: 100 });
     pass(30 * SECOND, 1, { 1: 1_000, 2: 0 });
     expect(processorOf(1)).toBeLessThan(300_000);
@@ -47,7 +47,7 @@ describe('the load of places', () => {
     expect(processorOf(1)).toBeGreaterThan(900_000);
   });
 
-  test('goes on when requests are counted from 0 again, as by a partition that is led anew', () => {
+  test('survives a reset of the request count, as after a failover', () => {
     pass(20 * SECOND, 0.5, { 1: 300, 2: 300 });
     requests.set(1, 0);
     pass(20 * SECOND, 0.5, { 1: 300, 2: 300 });

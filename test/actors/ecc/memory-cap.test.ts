@@ -75,7 +75,7 @@ afterEach(() => {
   expect(cluster.nodes.flatMap((node) => node.failures)).toEqual([]);
 });
 
-test('a full cluster refuses values, goes on reading and deleting, and takes values again after deletes', async () => {
+test('a full cluster refuses writes, serves reads and deletes, and accepts writes again after deletes', async () => {
   await start('noeviction', 16, 16, 16);
   const keys = await fill(4_000);
   expect(keys.length * 4_000).toBeGreaterThan(10 * MIB);
@@ -96,7 +96,7 @@ test('a full cluster refuses values, goes on reading and deleting, and takes val
 });
 
 test.each(['noeviction', 'ttl'] as const)(
-  'a full cluster with %s and nothing to evict refuses a value at once, whichever partition it is for',
+  'a full cluster with %s and nothing to evict refuses a write immediately, for any partition',
   async (policy) => {
     await start(policy, 16, 16, 16);
     await fill(3_000);
@@ -108,7 +108,7 @@ test.each(['noeviction', 'ttl'] as const)(
   },
 );
 
-test('with lru, values are taken for ever, and what is read stays', async () => {
+test('with lru, writes always succeed, and keys that are read stay', async () => {
   await start('lru', 16, 16, 16);
   await all([set('hot', 4_000)]);
   for (let round = 0; round < 150; round++) {
@@ -120,7 +120,7 @@ test('with lru, values are taken for ever, and what is read stays', async () => 
   expect(await cluster.execute(2, get('149 59'), 20)).not.toMatchObject({ value: null });
 });
 
-test('with lru, collections without a time to live outlast strings, though nobody reads them', async () => {
+test('with lru, unread collections without a TTL outlast strings', async () => {
   await start('lru', 16, 16, 16);
   cluster.tellAll({ type: 'view', view: cluster.view({ clusterVersion: FEATURE_VERSIONS.collections }) });
   const tags = Array.from({ length: 20 }, (_, i) => {
@@ -137,7 +137,7 @@ test('with lru, collections without a time to live outlast strings, though nobod
   ).toEqual(tags.map(({ change }) => change.fields.length));
 });
 
-test('with lru, values are taken though everything is read all the time, and nobody holds more than its cap', async () => {
+test('with lru, writes succeed although all keys are being read, and no node exceeds its limit', async () => {
   await start('lru', 16, 16, 16);
   const keys: string[] = [];
   for (let round = 0; round < 20; round++) {
@@ -159,7 +159,7 @@ function keysOf(places: 'one partition' | 'one group', count: number): string[] 
   return names;
 }
 
-test('large values of a node that is away are read though nobody has room for more than a segment', async () => {
+test('large values of a node that is down are readable although no node has more than a segment free', async () => {
   await start('noeviction', 16, 16, 16);
   const keys = await fill(100_000);
   await loseN2(cluster);
@@ -171,7 +171,7 @@ test('large values of a node that is away are read though nobody has room for mo
 });
 
 test.each(['all partitions', 'one partition', 'one group'] as const)(
-  'under the least cap, when all values of %s are deleted, whatever their sizes were, others are taken',
+  'under the minimum limit, deleting all values of %s frees memory for others, whatever their sizes',
   async (places) => {
     await start('noeviction', 8, 8, 8);
     const prng = new Prng(1);
@@ -192,7 +192,7 @@ test.each([
   ['lru', 'one group'],
   ['ttl', 'one group'],
 ] as const)(
-  'with %s, values are taken for ever though all lie in %s, and what is cold goes',
+  'with %s, writes always succeed although all are in %s, and cold keys are evicted',
   async (policy, places) => {
     await start(policy, 16, 16, 16);
     const keys = keysOf(places, places === 'one group' ? 9_000 : 5_000);
@@ -214,7 +214,7 @@ test.each([
   },
 );
 
-test('with ttl and nothing that expires, a full member is no reason to wait for long', async () => {
+test('with ttl and no expiring keys, a write to a full member is refused promptly', async () => {
   await start('ttl', 16, 16, 16);
   const keys = keysOf('one group', 9_000);
   let refused = 0;
@@ -229,20 +229,20 @@ test('with ttl and nothing that expires, a full member is no reason to wait for 
   expect(await cluster.execute(1, get(keys[0] ?? ''), 20)).not.toMatchObject({ value: null });
 });
 
-test('of different caps, the smallest decides for what its node would hold', async () => {
+test("with different limits, the smallest decides for its node's share", async () => {
   await start('noeviction', 12, 40, 40);
   const keys = await fill(4_000);
   expect(keys.length * 4_000).toBeLessThan(30 * MIB);
 });
 
-test('a value of which no node could ever hold its part is refused at once, one that fits is taken', async () => {
+test('a value whose shard no node could hold is refused immediately, and one that fits is accepted', async () => {
   await start('noeviction', 16, 16, 16);
   expect(isRefused((await all([set('huge', 20 * MIB)]))[0])).toBe(true);
   expect(isApplied((await all([set('large', MIB)]))[0])).toBe(true);
   expect(await cluster.execute(2, get('huge'), 20)).toMatchObject({ value: null });
 });
 
-test('a node whose cap cannot hold its part says so, stays within it, and tries again after a pause', async () => {
+test('a node whose limit cannot hold its share reports that, stays within it, and retries after a pause', async () => {
   await start('noeviction', 40, 40, 40);
   for (let round = 0; round < 100; round++) {
     const outcomes = await all(Array.from({ length: 50 }, (_, i) => set(`${round} ${i}`, 4_000)));

@@ -86,7 +86,7 @@ test('with lru, all partitions keep about as much, however long strings and hash
   expect(Math.max(...led)).toBeLessThan(2 * Math.min(...led));
 });
 
-test('with lru, a hash that is read all the time stays beside strings that nobody reads, whatever its size', async () => {
+test('with lru, a hot hash of any size stays beside unread strings', async () => {
   await start(20);
   const names = Array.from({ length: 30_000 }, (_, i) => `member:${i}`);
   for (let first = 0; first < names.length; first += 100) {
@@ -104,7 +104,7 @@ test('with lru, a hash that is read all the time stays beside strings that nobod
   expect(valueBytes(after)).toBe(valueBytes(before));
 });
 
-test('with lru, a full cache of small values takes large ones, for which about as much ends as they need, and nothing that is read', async () => {
+test('with lru, large values evict about their size of small ones, and no key that is read', async () => {
   await start(64);
   const read = Array.from({ length: 50 }, (_, i) => `read ${i}`);
   await all(read.map((key) => set(key, 300)));
@@ -146,7 +146,7 @@ test('a node that is short of memory leaves a partition alone that it is only ta
   expect(memory.pressure).toBe('full');
 });
 
-test('with lru, a key that a near cache holds counts as read although nobody asks for it', async () => {
+test('with lru, a key in a near cache counts as read without any request', async () => {
   await start(20);
   await all([set('held', 100), set('unread', 100)]);
   const [held] = cluster.nodes.flatMap(({ side }) => side.holdable(bytes('held')) ?? []);

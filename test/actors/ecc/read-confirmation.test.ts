@@ -33,7 +33,7 @@ function reply(from: number, epoch = 1, requestId = asked.at(-1)?.request.reques
   confirmation.onReply(life(from, incarnation), answer);
 }
 
-test('reads of a turn share one question, and wait until every other member has answered', async () => {
+test('the reads of an iteration share one request, and wait for all other members', async () => {
   read();
   read();
   expect(asked).toEqual([]);
@@ -46,7 +46,7 @@ test('reads of a turn share one question, and wait until every other member has 
   expect(known).toEqual([true, true]);
 });
 
-test('a member that knows a later epoch refuses, and one in another life says nothing', async () => {
+test('a member with a later epoch refuses, and a reply from another incarnation is ignored', async () => {
   read();
   await scheduler.advance(1);
   reply(4);
@@ -56,7 +56,7 @@ test('a member that knows a later epoch refuses, and one in another life says no
   expect(known).toEqual([false]);
 });
 
-test('an answer to an earlier question does not count for a read that came later', async () => {
+test('a reply to an earlier request does not confirm a later read', async () => {
   read();
   await scheduler.advance(1);
   const earlier = asked[0]?.request.requestId ?? 0;
@@ -67,7 +67,7 @@ test('an answer to an earlier question does not count for a read that came later
   expect(known).toEqual([true]);
 });
 
-test('what gets no answer is asked again, and comes to nothing with the next epoch', async () => {
+test('an unanswered request is repeated, and fails with the next epoch', async () => {
   read();
   await scheduler.advance(120);
   expect(asked.length).toBeGreaterThan(2);
@@ -75,7 +75,7 @@ test('what gets no answer is asked again, and comes to nothing with the next epo
   expect(known).toEqual([false]);
 });
 
-test('answers to other questions are left to others', () => {
+test('replies to other requests are ignored', () => {
   const answer: ShardReply = { type: 'shard-reply', group: 0, requestId: 7, epoch: 1, data: [], parity: null };
   expect(confirmation.onReply(life(4), answer)).toBe(false);
 });

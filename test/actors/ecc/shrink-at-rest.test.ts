@@ -32,7 +32,7 @@ const logged = (): number => {
   return sum;
 };
 
-test('memory of deleted values comes back though nobody writes any more, and then all is at rest', async () => {
+test('the memory of deleted values is returned without further writes, and then the node is idle', async () => {
   cluster = new VirtualNodes(3);
   await cluster.tellMap(5, newMap(2, 1));
   await cluster.executeAll(KEYS.map(set), 2_000, () => undefined);
@@ -71,7 +71,7 @@ async function startWithHalfEmptyStripes(keyCount: number): Promise<void> {
   await executeInBatches(keys.filter((key, i) => isAtPosition0(key) === i >= keyCount / 2).map(del));
 }
 
-test('stripes are compacted without a memory limit, and then all is at rest', async () => {
+test('stripes are compacted without a memory limit, and then the node is idle', async () => {
   await startWithHalfEmptyStripes(24_000);
   await cluster.scheduler.advance(15_000);
   expect(sumOf('parity') / sumOf('live')).toBeLessThan(0.6);
@@ -80,7 +80,7 @@ test('stripes are compacted without a memory limit, and then all is at rest', as
   expect(logged()).toBe(before);
 });
 
-test('stripes are compacted while writes go on', async () => {
+test('stripes are compacted while writes continue', async () => {
   await startWithHalfEmptyStripes(24_000);
   // Small writes reach every partition five times a second, and fill none of the gaps.
   const trickle = KEYS.slice(0, 60).map((key) => ({ ...set(key), value: new Uint8Array(1) }));

@@ -100,8 +100,8 @@ afterEach(() => {
   expect(cluster.nodes.flatMap((node) => node.failures)).toEqual([]);
 });
 
-describe('what has expired at a stand-in', () => {
-  test('is read as absent at once, and its memory comes back though nobody asks for it', async () => {
+describe('an expired value at an acting primary', () => {
+  test('is missing immediately, and its memory is freed without any request', async () => {
     await start(NO_CAP);
     const keys = keysOf('short', 120);
     await all(keys.map((key) => set(key, 1_000, { type: 'ttl', ttlMs: 4_000 })));
@@ -120,7 +120,7 @@ describe('what has expired at a stand-in', () => {
 });
 
 describe('a full cluster without one of its nodes', () => {
-  test.each(['lru', 'ttl'] as const)('takes values for ever with %s, and gives them back', async (policy) => {
+  test.each(['lru', 'ttl'] as const)('always accepts writes with %s, and returns their values', async (policy) => {
     await start({ maxBytes: 12 * MIB, policy });
     const lifetime: Lifetime = policy === 'ttl' ? { type: 'ttl', ttlMs: 3_600_000 } : FOREVER;
     for (let round = 0; round < 40; round++) {
@@ -193,7 +193,7 @@ describe('a full cluster without one of its nodes', () => {
     expect(countKeys()).toBe(before);
   });
 
-  test('refuses without a policy, reads and deletes, and takes values again after deletes', async () => {
+  test('refuses writes without a policy, serves reads and deletes, and accepts writes again after deletes', async () => {
     await start({ maxBytes: 12 * MIB, policy: 'noeviction' });
     await loseN2(cluster);
     const keys = keysOfTheDead('after');
@@ -239,7 +239,7 @@ describe('a full cluster without one of its nodes', () => {
     expect(await countHits()).toBe(held);
   });
 
-  test('never reads what was evicted, nor anything but what was written last, whoever leads', async () => {
+  test('never returns an evicted or stale value, whichever node is primary', async () => {
     await start({ maxBytes: 12 * MIB, policy: 'lru' });
     const prng = new Prng(7);
     const generator = keysOfTheDead('any');

@@ -38,7 +38,7 @@ test('ticks and upkeep become rare 200 ms after the last work', async () => {
   expect(await within(1_000)).toEqual([2, 2]);
 });
 
-test('work makes them frequent at once', async () => {
+test('work makes them frequent immediately', async () => {
   await scheduler.advance(520);
   ticks.wake();
   expect((await within(100))[0]).toBe(10);
@@ -58,7 +58,7 @@ test('work that a tick itself finds makes them frequent, not double', async () =
   expect(await within(100)).toEqual([10, 2]);
 });
 
-test('they stay frequent while something is under way', async () => {
+test('they stay frequent while work is in progress', async () => {
   isAtRest = false;
   await scheduler.advance(1_000);
   expect(await within(100)).toEqual([10, 2]);

@@ -147,7 +147,7 @@ function allTurns(): void {
   while (turns.length > 0) oneTurn();
 }
 
-test('the deletes of a long script take several turns, and it is answered after the last', async () => {
+test('the deletes of a long script take several iterations, and it is answered after the last', async () => {
   const script = await drain();
   await commit();
   oneTurn();
@@ -158,7 +158,7 @@ test('the deletes of a long script take several turns, and it is answered after 
   expect(stateMachine.store.stats().keys).toBe(2);
 });
 
-test('other keys are read meanwhile, and nobody sees a part of it', async () => {
+test('other keys are read meanwhile, and no read sees a part of it', async () => {
   await drain();
   await commit();
   const [other, state, last] = ['other', 'state', LAST_JOB].map((key) => ask(get(key)));
@@ -198,7 +198,7 @@ test('a read that needs only what came before it sees no part of it either', asy
   expect(valueIn(last())).toBeNull();
 });
 
-test('writes are proposed when it is over, so that reads need not wait for them', async () => {
+test('writes are proposed after it, so that reads need not wait for them', async () => {
   await drain();
   await scheduler.settle();
   const write = ask(set(LAST_JOB));
@@ -212,7 +212,7 @@ test('writes are proposed when it is over, so that reads need not wait for them'
   expect(valueIn(stateMachine.store.read({ type: 'get', key: Buffer.from(LAST_JOB) }, 0))).toBe('there');
 });
 
-test('a snapshot is cut behind it', async () => {
+test('a snapshot is taken after it', async () => {
   await drain();
   await commit();
   side.onEvents([{ type: 'snapshot-due' }]);
@@ -221,7 +221,7 @@ test('a snapshot is cut behind it', async () => {
   expect(snapshotIndex).toBe(log.length);
 });
 
-test('a replica that applies it at once has the same state', async () => {
+test('a replica that applies it in one step has the same state', async () => {
   await drain();
   await commit();
   allTurns();

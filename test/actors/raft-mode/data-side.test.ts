@@ -91,7 +91,7 @@ beforeEach(() => {
   fixture = new Fixture();
 });
 
-test('a cut holds the state of its index, whatever is applied while it is written', async () => {
+test('a snapshot holds the state of its index, whatever is applied while it is written', async () => {
   fixture.side.onEvents([
     committed(setEntry(1, 'fruit', 'cherry')),
     { type: 'snapshot-due' },
@@ -108,7 +108,7 @@ test('a cut holds the state of its index, whatever is applied while it is writte
   expect(other.value('fruit')).toBe('cherry');
 });
 
-test('events behind a restore wait until the state is there', async () => {
+test('events after a restore wait until the state is loaded', async () => {
   fixture.side.onEvents([committed(setEntry(1, 'a', '1'), setEntry(2, 'b', '2'))]);
   const written = await fixture.cut();
   const other = new Fixture(fixture.files);
@@ -119,7 +119,7 @@ test('events behind a restore wait until the state is there', async () => {
   expect(other.failures).toEqual([]);
 });
 
-test('restoring replaces everything that was there, which goes first, so that there are never two states', async () => {
+test('restoring first drops the old state, so that there are never two', async () => {
   fixture.side.onEvents([committed(setEntry(1, 'a', '1'), setEntry(2, 'b', '2'))]);
   const written = await fixture.cut();
   const other = new Fixture(fixture.files);
@@ -140,7 +140,7 @@ test('two restores in a row end with the later state', async () => {
   expect(other.value('a')).toBe('2');
 });
 
-test('a cut that cannot be written is told, and the state goes on', async () => {
+test('a snapshot that cannot be written is reported, and the state continues', async () => {
   fixture.files.failure = new DcacheError('DISK_FULL', 'no room');
   fixture.side.onEvents([committed(setEntry(1, 'a', '1')), { type: 'snapshot-due' }]);
   await waitFor('the failure is told', () => fixture.written.length > 0);

@@ -95,7 +95,7 @@ beforeEach(() => {
   node = new Fixture();
 });
 
-test('a write that came to the leader too late goes to the new one, though its view was here before the refusal', async () => {
+test('a write that reached the leader too late goes to the new one, even if its view preceded the refusal', async () => {
   node.router.onEvent({ type: 'view', view: ledBy(1) });
   node.router.onEvent({ type: 'committed', entries: [firstEntryOf(1, 1)] });
   const write = await node.set();
@@ -107,7 +107,7 @@ test('a write that came to the leader too late goes to the new one, though its v
   expect(write.outcome).toEqual(REPLY);
 });
 
-test('while the control side takes nothing, writes wait here, and are definitely not done when their time is up', async () => {
+test('while the control thread is busy, writes wait here, and time out without effect', async () => {
   node.router.onEvent({ type: 'view', view: ledBy(1) });
   node.router.onEvent({ type: 'committed', entries: [firstEntryOf(1, 1)] });
   const writes = [];
@@ -118,7 +118,7 @@ test('while the control side takes nothing, writes wait here, and are definitely
   expect(last instanceof DcacheError ? last.outcome : last).toBe('not-done');
 });
 
-test('what waited goes on when the control side has taken something', async () => {
+test('waiting writes continue when the control thread has accepted a batch', async () => {
   node.router.onEvent({ type: 'view', view: ledBy(1) });
   node.router.onEvent({ type: 'committed', entries: [firstEntryOf(1, 1)] });
   for (let turn = 0; turn < 100; turn++) await node.set();

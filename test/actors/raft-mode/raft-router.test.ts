@@ -161,7 +161,7 @@ const valueNow = async (): Promise<unknown> => {
   return read.outcome;
 };
 
-describe('a node that leads', () => {
+describe('a leader', () => {
   beforeEach(() => lead());
 
   test('proposes and compresses only when it has applied what earlier leaders have logged (I22, I34)', async () => {
@@ -188,7 +188,7 @@ describe('a node that leads', () => {
     expect(await offsetOfNextBatch()).toBe(60_000);
   });
 
-  test('proposes the writes of a turn together and answers them when they are applied', async () => {
+  test('proposes the writes of an iteration together, and answers them when they are applied', async () => {
     const writes = [execute(set('1')), execute(set('2'))];
     const { proposals } = await turn();
     expect(proposals).toHaveLength(1);
@@ -197,7 +197,7 @@ describe('a node that leads', () => {
     expect(writes.map(({ outcome }) => outcome)).toMatchObject([{ version: 1 }, { version: 2 }]);
   });
 
-  test('asks once for all reads of a turn and answers from its store', async () => {
+  test('requests one read index for all reads of an iteration, and answers from its store', async () => {
     const reads = [execute(GET), execute({ type: 'count' })];
     const { reads: tickets } = await turn();
     expect(tickets).toHaveLength(1);
@@ -209,14 +209,14 @@ describe('a node that leads', () => {
     ]);
   });
 
-  test('a write whose place was taken by another leader is definitely not done', async () => {
+  test('a write whose entry another leader has replaced is definitely not applied', async () => {
     const write = execute(set('1'));
     const [proposal] = (await turn()).proposals;
     if (proposal !== undefined) await commit({ ...proposal, data: new Uint8Array(0) }, 1, 2);
     expect(write.outcome).toMatchObject({ code: 'NO_LEADER', outcome: 'not-done' });
   });
 
-  test('a write without an answer within its time is unknown', async () => {
+  test('a write without a reply by its deadline has an unknown outcome', async () => {
     const write = execute(set('1'), { timeoutMs: 400 });
     await turn();
     await scheduler.advance(500);
@@ -224,7 +224,7 @@ describe('a node that leads', () => {
     expect(messageOf(write)).toContain('may or may not have been applied: read the key');
   });
 
-  test('a write that is refused for a moment is proposed again, without any news of the cluster', async () => {
+  test('a briefly refused write is proposed again without a view change', async () => {
     const write = execute(set('1'));
     const [refused] = (await turn()).proposals;
     router.onEvent({ type: 'not-proposed', ticket: refused?.ticket ?? 0, reason: 'transfer-in-progress' });
@@ -235,7 +235,7 @@ describe('a node that leads', () => {
     expect(write.outcome).toMatchObject({ type: 'set', applied: true });
   });
 
-  test('an open question about reads is asked again', async () => {
+  test('an unanswered read index request is repeated', async () => {
     const read = execute(GET);
     const [lost] = (await turn()).reads;
     await scheduler.advance(400);
@@ -247,7 +247,7 @@ describe('a node that leads', () => {
     expect(read.outcome).toMatchObject({ type: 'get' });
   });
 
-  test('an open question about reads goes to the next leader as soon as there is one, and once', async () => {
+  test('an unanswered read index request is sent once to the next leader, as soon as it is known', async () => {
     const read = execute(GET);
     const [lost] = (await turn()).reads;
     router.onEvent({ type: 'view', view: { ...LEADING, role: 'follower', leader: 0, term: LEADING.term + 1 } });
@@ -297,7 +297,7 @@ describe('a node that leads', () => {
     expect((await turn()).proposals).toHaveLength(1);
   });
 
-  test('has large values kept while they are in use as soon as every replica knows how', async () => {
+  test('protects large values that are in use as soon as every replica supports that', async () => {
     memoryRules = { maxBytes: 1_000_000, policy: 'lru' };
     router.onEvent({ type: 'view', view: { ...LEADING, clusterVersion: FEATURE_VERSIONS.largeValueRetention } });
     await scheduler.advance(200);
@@ -311,7 +311,7 @@ describe('a node that leads', () => {
     expect((await turn()).proposals).toEqual([]);
   });
 
-  test('puts its memory rules into the log when others are in force, once', async () => {
+  test('logs its memory rules once if others are in force', async () => {
     memoryRules = { maxBytes: 1_000_000, policy: 'lru' };
     await scheduler.advance(200);
     const proposals = (await turn()).proposals;
@@ -336,7 +336,7 @@ describe('a node that leads', () => {
     expect(decodeWriteBatch(later?.data ?? new Uint8Array()).timeMs).toBe(1_000_000);
   });
 
-  test('writes of a turn in which leadership is lost go to the new leader', async () => {
+  test('the writes of an iteration in which leadership is lost go to the new leader', async () => {
     execute(set('1'));
     router.onEvent({ type: 'view', view: FOLLOWING });
     expect((await turn()).proposals).toEqual([]);
@@ -344,10 +344,10 @@ describe('a node that leads', () => {
   });
 });
 
-describe('a node that follows', () => {
+describe('a follower', () => {
   beforeEach(() => router.onEvent({ type: 'view', view: FOLLOWING }));
 
-  test('takes writes to the leader, with the time that is left in whole milliseconds', async () => {
+  test('forwards writes to the leader, with the remaining time in whole milliseconds', async () => {
     const write = execute(set('1'), { timeoutMs: 1_000.7 });
     await turn();
     expect(forwarded).toMatchObject([{ address: member(2).clientAddress, request: set('1'), timeoutMs: 1_000 }]);
@@ -356,7 +356,7 @@ describe('a node that follows', () => {
     expect(write.outcome).toMatchObject({ version: 4 });
   });
 
-  test('answers reads from its own store, after asking how far it must have got', async () => {
+  test('answers reads from its own store, after requesting a read index', async () => {
     const read = execute(GET);
     const [ticket] = (await turn()).reads;
     router.onEvent({ type: 'read-ready', ticket: ticket ?? 0, index: 1 });
@@ -366,7 +366,7 @@ describe('a node that follows', () => {
     expect(read.outcome).toMatchObject({ type: 'get' });
   });
 
-  test('tries again when the leader turns out not to lead any more', async () => {
+  test('retries if the leader has been deposed', async () => {
     const write = execute(set('1'));
     await turn();
     forwarded[0]?.reject(new DcacheError('NO_LEADER', 'not me'));
@@ -376,7 +376,7 @@ describe('a node that follows', () => {
     expect(write.outcome).toBeUndefined();
   });
 
-  test('does not try again what may have been done', async () => {
+  test('does not retry a write that may have been applied', async () => {
     const write = execute(set('1'));
     await turn();
     forwarded[0]?.reject(new DcacheError('OUTCOME_UNKNOWN', 'the connection broke'));
@@ -385,7 +385,7 @@ describe('a node that follows', () => {
     expect(write.outcome).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
   });
 
-  test('does not pass on what another node has passed on to it', async () => {
+  test('does not forward a request that was forwarded to it', async () => {
     const write = execute(set('1'), { forwardedHere: true });
     await turn();
     expect(forwarded).toEqual([]);
@@ -404,7 +404,7 @@ describe('without a leader', () => {
     expect([proposals.length, reads.length]).toEqual([1, 1]);
   });
 
-  test('requests fail at once when too few are up, with who is missing and what to do', async () => {
+  test('requests fail immediately if too few are up, with the missing nodes and the remedy', async () => {
     router.onEvent({ type: 'view', view: view({ up: 1, missing: ['n2', 'n3'] }) });
     const write = execute(set('1'));
     await turn();
@@ -429,7 +429,7 @@ describe('without a leader', () => {
     expect(messageOf(write)).toContain('3 of 3 nodes up, no leader elected yet');
   });
 
-  test('an obstacle is told instead', async () => {
+  test('an obstacle is reported instead', async () => {
     router.onEvent({ type: 'obstacle', message: 'n1 belongs to another cluster' });
     router.onEvent({ type: 'view', view: view({ up: 1 }) });
     const write = execute(set('1'));
@@ -455,7 +455,7 @@ describe('a node that stops', () => {
     expect(drained).toBe(true);
   });
 
-  test('lets go of what waits for a leader', async () => {
+  test('fails the requests that wait for a leader', async () => {
     router.onEvent({ type: 'view', view: view() });
     const write = execute(set('1'));
     await router.drain();
@@ -463,7 +463,7 @@ describe('a node that stops', () => {
     expect(write.outcome).toMatchObject({ code: 'SHUTTING_DOWN', outcome: 'not-done' });
   });
 
-  test('at the end tells apart what may be done from what is not', async () => {
+  test('distinguishes unknown outcomes from unapplied writes at the end', async () => {
     lead();
     const [write, read] = [execute(set('1')), execute(GET)];
     await turn();
@@ -474,7 +474,7 @@ describe('a node that stops', () => {
   });
 });
 
-test('says what stands in the way of serving, and that nothing does', () => {
+test('reports why it cannot serve, if there is a reason', () => {
   expect(router.notServing).toBe('the node is starting');
   router.onEvent({ type: 'view', view: view({ up: 1, missing: ['n2', 'n3'] }) });
   expect(router.notServing).toContain('1 of 3 nodes up');

@@ -17,7 +17,7 @@ function ask(nowMs: number, ...reads: PendingRead[]): number {
   return path.takeQuestion(nowMs) ?? 0;
 }
 
-test('all reads of a turn share one question', () => {
+test('all reads of an iteration share one read index request', () => {
   const reads = [someRead(), someRead()];
   const ticket = ask(0, ...reads);
   expect(path.takeQuestion(0)).toBeUndefined();
@@ -34,7 +34,7 @@ test('reads wait until this node has applied as far as the leader had committed'
   expect(answered).toEqual([read]);
 });
 
-test('questions that are answered out of turn each wait for their own index', () => {
+test('replies that arrive out of order each wait for their own index', () => {
   const [first, second, third] = [someRead(), someRead(), someRead()];
   const tickets = [first, second, third].map((read) => ask(0, read));
   path.onReady(tickets[2] ?? 0, 9, 0);
@@ -46,7 +46,7 @@ test('questions that are answered out of turn each wait for their own index', ()
   expect(answered).toEqual([first, second, third]);
 });
 
-test('an answer that comes twice, or to no question, has no effect', () => {
+test('a duplicate or unrequested reply has no effect', () => {
   const ticket = ask(0, someRead());
   path.onReady(ticket, 5, 5);
   path.onReady(ticket, 5, 5);
@@ -54,13 +54,13 @@ test('an answer that comes twice, or to no question, has no effect', () => {
   expect(answered).toHaveLength(1);
 });
 
-test('a question that is refused gives its reads back', () => {
+test('a refused request returns its reads', () => {
   const read = someRead();
   expect(path.onRefused(ask(0, read))).toEqual([read]);
   expect(path.onRefused(999)).toEqual([]);
 });
 
-test('a question that stays open is given back to be asked again; its late answer has no effect', () => {
+test('an unanswered request is returned for a retry, and its late reply has no effect', () => {
   const [older, newer] = [someRead(), someRead()];
   const ticket = ask(100, older);
   ask(200, newer);
@@ -69,7 +69,7 @@ test('a question that stays open is given back to be asked again; its late answe
   expect(answered).toEqual([]);
 });
 
-test('a read that was given up is neither asked about nor given back', () => {
+test('an abandoned read is neither requested nor returned', () => {
   const [early, late] = [someRead(), someRead()];
   path.add(early);
   early.done({ type: 'count', keys: 0 });

@@ -136,7 +136,7 @@ const logged = (proposals: Proposals): readonly string[][] =>
   });
 
 describe('a script', () => {
-  test('is in the log as what it has done', async () => {
+  test('is logged as its effects', async () => {
     const script = execute(scripted(INCR, K));
     const proposals = await turn();
     expect(logged(proposals)).toEqual([['increment']]);
@@ -145,7 +145,7 @@ describe('a script', () => {
     expect(script()).toBe(':1\r\n');
   });
 
-  test('runs again when somebody else has written to its key meanwhile, next when nothing is under way', async () => {
+  test('runs again after a concurrent write to its key, once no write is in flight', async () => {
     const write = execute(increment());
     const inFlight = await turn();
     const script = execute(scripted(INCR, K));
@@ -164,7 +164,7 @@ describe('a script', () => {
     expect([write(), ...others.map((other) => other()), script(), later()]).toEqual(['1', '2', '3', ':4\r\n', '5']);
   });
 
-  test('that goes on for too long is not logged, and holds up none that came with it', async () => {
+  test('that runs for too long is not logged, and delays none in its batch', async () => {
     const stopped = execute(scripted("redis.call('SET', KEYS[1], 'x') while true do end", K));
     const script = execute(scripted(INCR, K));
     const proposals = await turn();
@@ -175,7 +175,7 @@ describe('a script', () => {
     expect(script()).toBe(':1\r\n');
   });
 
-  test('is definitely not done when another leader has taken its place', async () => {
+  test('is definitely not applied if another leader has replaced its entry', async () => {
     const script = execute(scripted(INCR, K));
     await commit(await turn(), 2);
     expect(script()).toBe('NO_LEADER');
@@ -199,7 +199,7 @@ describe('scripts', () => {
     expect(scripts.map((script) => script())).toEqual([':1\r\n', ':2\r\n', ':3\r\n', ':4\r\n', ':5\r\n']);
   });
 
-  test('for other keys go side by side', async () => {
+  test('for other keys run concurrently', async () => {
     const scripts = ['a', 'b'].map((key) => execute(scripted(INCR, { keys: [key] })));
     const proposals = await turn();
     expect(logged(proposals)).toEqual([['increment', 'increment']]);
@@ -351,7 +351,7 @@ describe('a script that turns out to write nothing', () => {
 });
 
 describe('a long script', () => {
-  test('lets writes go by, begins anew if one is to its key, and holds up scripts for that', async () => {
+  test('lets writes pass, restarts after one to its key, and delays scripts for that key', async () => {
     const long = execute(longIncrement());
     await turn();
     router.onEvent({ type: 'read-ready', ticket: questions.pop() ?? 0, index: applied });

@@ -38,7 +38,7 @@ function propose(...tracked: Tracked[]): number {
   return proposal?.ticket ?? 0;
 }
 
-test("the writes of one turn become one entry with the leader's time", () => {
+test("the writes of one iteration become one entry with the leader's time", () => {
   const [a, b] = [track(), track()];
   path.add(a.write);
   path.add(b.write);
@@ -86,7 +86,7 @@ test('each write gets its own reply of the entry that was applied where it was p
   expect([a.outcome, b.outcome]).toEqual([reply(1), reply(2)]);
 });
 
-test('a write whose place was taken by an entry of another term is definitely not done', () => {
+test('a write whose entry was replaced in another term is definitely not applied', () => {
   const a = track();
   path.onProposed(propose(a), 7, 2);
   path.onApplied(7, 3, [reply(1)]);
@@ -109,7 +109,7 @@ test('a write that was rejected when it was decided fails with that code', () =>
   expect(a.outcome).toMatchObject({ code: 'VALUE_TOO_LARGE', message: 'too large' });
 });
 
-test('a proposal that was not made gives its writes back for another try', () => {
+test('a refused proposal returns its writes for a retry', () => {
   const a = track();
   const ticket = propose(a);
   expect(a.write.mayHaveApplied).toBe(true);
@@ -118,20 +118,20 @@ test('a proposal that was not made gives its writes back for another try', () =>
   expect(a.outcome).toBeUndefined();
 });
 
-test('a proposal that there is no room for fails its writes as overload', () => {
+test('a proposal above the uncommitted limit fails its writes as overloaded', () => {
   const a = track();
   expect(path.onNotProposed(propose(a), 'uncommitted-limit')).toEqual([]);
   expect(a.outcome).toMatchObject({ code: 'OVERLOADED', outcome: 'not-done' });
 });
 
-test('a write that was given up before its turn ended is not proposed', () => {
+test('a write that was abandoned within its iteration is not proposed', () => {
   const a = track();
   path.add(a.write);
   a.write.done(reply(1));
   expect(path.takeProposals(() => headerAt(0))).toEqual([]);
 });
 
-test('of writes within a snapshot nobody can tell; later ones go on', () => {
+test('writes that a snapshot covers have an unknown outcome, and later ones continue', () => {
   const [within, beyond] = [track(), track()];
   path.onProposed(propose(within), 7, 2);
   path.onProposed(propose(beyond), 9, 2);
@@ -141,7 +141,7 @@ test('of writes within a snapshot nobody can tell; later ones go on', () => {
   expect(beyond.outcome).toEqual(reply(1));
 });
 
-test('a proposal that only moves the time on waits for nothing', () => {
+test('a proposal that only advances the time waits for nothing', () => {
   const { ticket, data } = path.proposeUpkeep(headerAt(5_000));
   expect(decodeWriteBatch(data)).toEqual({ ...headerAt(5_000), writes: [] });
   path.onProposed(ticket, 3, 1);
@@ -182,7 +182,7 @@ describe('a large value', () => {
   };
   const texts = (proposals: readonly { readonly text: string }[]): string[] => proposals.map(({ text }) => text);
 
-  test('is proposed as far as may be under way, and finished when all its pieces are there', () => {
+  test('is proposed up to the in-flight limit, and finished when all its pieces are applied', () => {
     const first = taken();
     expect(texts(first)).toEqual(['piece 1 0..4', 'piece 1 4..8']);
     expect(taken()).toEqual([]);
@@ -208,7 +208,7 @@ describe('a large value', () => {
     expect(texts(taken())).toEqual(['append', 'piece 1 0..4', 'piece 1 4..8']);
   });
 
-  test('goes on from the piece that the log did not take, while others wait to be replicated', () => {
+  test('continues from the piece that the log refused, while others wait to be replicated', () => {
     const [first, second] = taken();
     path.onProposed(first?.ticket ?? 0, nextIndex, 2);
     path.onNotProposed(second?.ticket ?? 0, 'uncommitted-limit');
@@ -226,7 +226,7 @@ describe('a large value', () => {
     expect(texts(taken())).toEqual(['finish 1']);
   });
 
-  test('is routed anew, and dropped here, when this node gives leadership away', () => {
+  test('is rerouted and dropped locally when this node transfers leadership', () => {
     const [first] = taken();
     expect(path.onNotProposed(first?.ticket ?? 0, 'transfer-in-progress')).toEqual([large.write]);
     expect(texts(taken())).toEqual(['drop 1']);

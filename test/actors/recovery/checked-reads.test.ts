@@ -115,7 +115,7 @@ describe.each(PARTS)('when bits have flipped in %s', (_, part) => {
   });
 });
 
-test('a node that stands in for another reads nothing wrong from the segments that it has rebuilt', async () => {
+test('an acting primary reads nothing wrong from the segments that it has rebuilt', async () => {
   cluster.kill(2);
   const without = MAP.groups.map(({ id }) => ({ type: 'remove', group: id, epoch: 1, member: life(2) }) as const);
   await cluster.tellMap(6, applyAll(MAP, without));

@@ -214,7 +214,7 @@ describe('a rebuild', () => {
     expect(tracked.outcome).toBe('done');
   });
 
-  test('asks the others as well when the first are slow, or have answered in vain', async () => {
+  test('also asks the other members if the first are slow or lack their shards', async () => {
     for (const [number, wait] of [
       [1, () => scheduler.advance(60)],
       [2, () => answer(2, () => ({ data: [], parity: null }))],
@@ -230,7 +230,7 @@ describe('a rebuild', () => {
     }
   });
 
-  test('does with parity shards alone', async () => {
+  test('succeeds with parity shards alone', async () => {
     const tracked = rebuild(2);
     await scheduler.advance(60);
     await answer(4);
@@ -247,7 +247,7 @@ describe('a rebuild', () => {
     expect(jobs).toBe(1);
   });
 
-  test('takes another subset when the result is wrong, and suspects who gave what it was made of', async () => {
+  test('tries another subset if the result is wrong, and suspects the members of the first', async () => {
     const tracked = rebuild(1);
     await scheduler.settle();
     await answer(2, ({ data, parity }) => ({
@@ -264,7 +264,7 @@ describe('a rebuild', () => {
     ]);
   });
 
-  test('takes the segment as it is from whoever has not folded it yet', async () => {
+  test('takes the raw segment from a member that has not folded it yet', async () => {
     const tracked = rebuild(1);
     await scheduler.advance(60);
     const checksum = storeOf(0).partition.table.get(1).checksum;
@@ -276,7 +276,7 @@ describe('a rebuild', () => {
     expect(jobs).toBe(0);
   });
 
-  test('does not listen to nodes that have left the group', async () => {
+  test('ignores nodes that have left the group', async () => {
     const tracked = rebuild(1);
     await scheduler.settle();
     questions.onMembers([PARITY_HOLDER], []);
@@ -284,7 +284,7 @@ describe('a rebuild', () => {
     expect(tracked.outcome).toBeUndefined();
   });
 
-  test('asks learners when all members have answered in vain, and takes what they still have', async () => {
+  test('asks learners if no member has the shards, and uses what they still have', async () => {
     questions.onMembers([PARITY_HOLDER], [DATA_HOLDER]);
     const tracked = rebuild(1);
     await scheduler.settle();
@@ -316,7 +316,7 @@ describe('a rebuild', () => {
 });
 
 describe('when codec threads die with their jobs', () => {
-  test('a rebuild is computed anew, of the same answers and others', async () => {
+  test('a rebuild is recomputed from the same replies and further ones', async () => {
     deaths = 3;
     const tracked = rebuild(1);
     await scheduler.settle();
@@ -328,7 +328,7 @@ describe('when codec threads die with their jobs', () => {
     expect(suspects).toEqual([]);
   });
 
-  test('what all have told is not taken for too little: nothing is given up for lost', async () => {
+  test('sufficient shards are not mistaken for a loss', async () => {
     deaths = Infinity;
     const verdict = reads.judge(0, 1, () => true);
     await scheduler.settle();
@@ -338,7 +338,7 @@ describe('when codec threads die with their jobs', () => {
     expect(await verdict).toBe('unclear');
   });
 
-  test('and what would be too little is told as such', async () => {
+  test('insufficient shards are still reported as a loss', async () => {
     const verdict = reads.judge(0, 1, () => false);
     await scheduler.settle();
     await answer(2, () => ({ data: [], parity: null }));
@@ -347,7 +347,7 @@ describe('when codec threads die with their jobs', () => {
   });
 });
 
-test('few rebuilds that nobody waits for are under way at a time', async () => {
+test('few background rebuilds run at a time', async () => {
   let isDone = false;
   void reads.rebuild(0, [1, 2, 3, 4, 5, 6], 'patient').then(() => (isDone = true));
   await scheduler.settle();
@@ -371,7 +371,7 @@ test('a request does not wait for what is rebuilt ahead of need, not even for th
   expect(stripes()).toEqual([1, 2, 3, 4, 6, 5]);
 });
 
-test('rebuilds use the same buffers again, whatever comes of them', async () => {
+test('rebuilds reuse their buffers, whatever their outcome', async () => {
   rebuild(1, 2, 3, 4);
   await scheduler.settle();
   await answer(2, ({ data, parity }) => ({
@@ -394,7 +394,7 @@ test('rebuilds use the same buffers again, whatever comes of them', async () => 
 });
 
 describe('rebuilt segments', () => {
-  test('give way within the budget, the oldest first', async () => {
+  test('are evicted to fit the budget, the oldest first', async () => {
     reads = newReads(2 * 4096);
     for (const number of [1, 2, 3]) {
       rebuild(number);

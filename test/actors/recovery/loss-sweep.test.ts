@@ -93,7 +93,7 @@ test('with both parity holders left, stripes with two unknowns are kept, those w
   expect(countAt(left, 2)).toBeLessThan(20);
 });
 
-test('another survivor dies while it is found out what is lost: what is left then is kept, the rest given up', async () => {
+test('if another survivor dies during the sweep, only what remains decodable is kept', async () => {
   const cluster = new VirtualNodes(5);
   await cluster.tellMap(5, MAP);
   const keys = [0, 1, 2].flatMap((position) => keysAt(position, [120, 60, 60][position] ?? 0));

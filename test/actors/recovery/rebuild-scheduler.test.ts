@@ -35,7 +35,7 @@ async function end(name: string): Promise<void> {
   await settle();
 }
 
-test('four patient ones run at a time and sixteen urgent ones, those that came first', async () => {
+test('four background and sixteen urgent rebuilds run at a time, in order of arrival', async () => {
   for (let i = 0; i < 6; i++) run(`p${i}`, 'patient');
   for (let i = 0; i < 18; i++) run(`u${i}`, 'urgent');
   await settle();
@@ -69,7 +69,7 @@ test('while memory is short they run one by one, the urgent first', async () => 
   expect(begun).toEqual(['p0', 'u0', 'p1']);
 });
 
-test('what a request comes to wait for does not wait with the patient any more', async () => {
+test('a background rebuild becomes urgent when a request waits for it', async () => {
   for (let i = 0; i < 4; i++) run(`p${i}`, 'patient');
   run('p4', 'patient');
   const { prioritize } = run('p5', 'patient');
@@ -79,7 +79,7 @@ test('what a request comes to wait for does not wait with the patient any more',
   expect(begun).toEqual(['p0', 'p1', 'p2', 'p3', 'p5']);
 });
 
-test('hurrying what runs already changes nothing', async () => {
+test('prioritizing a running rebuild changes nothing', async () => {
   const { prioritize, done } = run('p0', 'patient');
   await settle();
   prioritize();
@@ -90,7 +90,7 @@ test('hurrying what runs already changes nothing', async () => {
   expect(begun).toEqual(['p0', 'p1', 'p2', 'p3', 'p4']);
 });
 
-test('one that fails says so, and makes room', async () => {
+test('a failed rebuild rejects, and frees its slot', async () => {
   const failing = run('p0', 'patient');
   for (let i = 1; i <= 4; i++) run(`p${i}`, 'patient');
   await settle();

@@ -100,7 +100,7 @@ async function expectValues(): Promise<void> {
 const failures = (): unknown[] => cluster.nodes.flatMap((node) => node.failures);
 
 describe('a scrub', () => {
-  test('of what is right finds nothing, and has looked at everything', async () => {
+  test('of intact data checks everything and finds nothing', async () => {
     const all = shards();
     expect(new Set(all.map(({ kind }) => kind))).toEqual(new Set(['data', 'parity']));
     for (let node = 1; node <= NODES; node++) {
@@ -113,7 +113,7 @@ describe('a scrub', () => {
     expect(failures()).toEqual([]);
   });
 
-  test('finds and mends a flipped bit in any segment or parity shard', async () => {
+  test('finds and repairs a flipped bit in any segment or parity shard', async () => {
     await fc.assert(
       fc.asyncProperty(fc.nat(), fc.nat({ max: 2 ** 31 - 1 }), async (which, bit) => {
         const all = shards();
@@ -128,7 +128,7 @@ describe('a scrub', () => {
     expect(failures()).toEqual([]);
   });
 
-  test('mends two damaged shards of one stripe, whichever node begins', async () => {
+  test('repairs two damaged shards of one stripe, whichever node begins', async () => {
     const all = shards();
     const parity = all.filter(({ kind }) => kind === 'parity')[1];
     const data = all.find(({ group, stripe, kind }) => {
@@ -141,7 +141,7 @@ describe('a scrub', () => {
     await expectValues();
   });
 
-  test('goes on with a node away, and mends what the rest can make', async () => {
+  test('continues with a node down, and repairs what the others can rebuild', async () => {
     cluster.kill(2);
     const without = applyAll(
       MAP,
@@ -156,7 +156,7 @@ describe('a scrub', () => {
     expect(isRight()).toBe(true);
   });
 
-  test('reports what it cannot mend, and nobody is answered from it', async () => {
+  test('reports what it cannot repair, and no read returns it', async () => {
     const all = shards();
     const data = all.find(({ kind, node }) => kind === 'data' && node === 1);
     flip(data, 4_000);
@@ -170,7 +170,7 @@ describe('a scrub', () => {
     await expectValues();
   });
 
-  test('is refused where nothing could be mended', async () => {
+  test('is refused without parity', async () => {
     const alone = new VirtualNodes(2);
     expect(() => alone.node(1).side.scrub()).toThrow(expect.objectContaining({ code: 'NO_LEADER' }));
     await alone.tellMap(5, newMap(2, 0));
@@ -179,7 +179,7 @@ describe('a scrub', () => {
   });
 });
 
-test('a degraded read that meets a damaged shard has its holder mend it', async () => {
+test('a degraded read that meets a damaged shard has its holder repair it', async () => {
   cluster.kill(2);
   const without = applyAll(
     MAP,

@@ -42,7 +42,7 @@ async function scrub(looks: readonly (readonly (readonly Finding[])[])[]): Promi
   return result;
 }
 
-test('a stripe that changed while it was looked at is checked again when the others are done', async () => {
+test('a stripe that changed during its check is checked again after the others', async () => {
   expect(await scrub([[['right']], [['unchecked'], ['unchecked'], ['right']], [['right', 'right']]])).toMatchObject({
     stripes: 3,
     stripesDone: 3,
@@ -52,7 +52,7 @@ test('a stripe that changed while it was looked at is checked again when the oth
   });
 });
 
-test('what was mended at the first look counts, though it is right at the second', async () => {
+test('a repair in the first check counts, although the second finds no damage', async () => {
   expect(
     await scrub([
       [

@@ -3,7 +3,7 @@ import { ShardBuffers } from '../../../src/actors/recovery/shard-buffers.js';
 
 const MIB = 1024 * 1024;
 
-test('a buffer that was given back is the next of its size, and of no other', () => {
+test('a released buffer is reused for its size only', () => {
   const buffers = new ShardBuffers();
   const [small, large] = [buffers.take(4096), buffers.take(65_536)];
   buffers.giveBack(small);
@@ -12,7 +12,7 @@ test('a buffer that was given back is the next of its size, and of no other', ()
   expect(buffers.take(4096)).not.toBe(small);
 });
 
-test('what waits to be used again is bounded', () => {
+test('the pooled buffers are bounded', () => {
   const buffers = new ShardBuffers();
   for (const buffer of Array.from({ length: 40 }, () => buffers.take(MIB))) buffers.giveBack(buffer);
   expect(buffers.idleBytes).toBe(16 * MIB);

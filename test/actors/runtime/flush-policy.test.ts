@@ -23,11 +23,11 @@ function turn(reads: number): string {
 
 const turns = (count: number, reads: number): string[] => Array.from({ length: count }, () => turn(reads));
 
-test('a busy thread sends once a turn', () => {
+test('a busy thread sends once per iteration', () => {
   expect(new Set(turns(50, 2))).toEqual(new Set(['rr|ss']));
 });
 
-test('a thread that is asked one thing at a time soon sends at the end of the read', () => {
+test('a thread with one request at a time soon sends at the end of the read', () => {
   expect(turns(5, 1)).toEqual(['r|s', 'r|s', 'r|s', 'rs|', 'rs|']);
   expect(turns(99, 1).filter((seen) => seen === 'r|s')).toHaveLength(3);
 });
@@ -37,7 +37,7 @@ test('it gathers again when it has become busy', () => {
   expect(new Set(turns(50, 4).slice(10))).toEqual(new Set(['rrrr|ssss']));
 });
 
-test('a task that adds itself for ever lets the turn end, and goes on in the next', () => {
+test('a task that keeps adding itself lets the iteration end, and continues in the next', () => {
   turns(5, 1);
   let runs = 0;
   const again = (): void => {

@@ -45,8 +45,8 @@ async function rejection(promise: Promise<unknown>): Promise<DcacheError> {
   return error;
 }
 
-describe('what is told', () => {
-  test('keeps its place among calls, and is known to be taken before many wait', async () => {
+describe('a one-way message', () => {
+  test('stays in order with calls, and is acknowledged before many are queued', async () => {
     const { actor, ref } = await start();
     let taken = 0;
     for (let i = 0; i < 20; i++) actor.tell('add', 1, () => taken++);
@@ -55,7 +55,7 @@ describe('what is told', () => {
     expect([actor.pendingMessages(), actor.pendingBytes()]).toEqual([0, 0]);
   });
 
-  test('cannot be refused: that is a failure', async () => {
+  test('fails the actor if it is refused', async () => {
     const { actor, failures } = await start();
     actor.tell('refuse', undefined);
     await waitFor('it has failed', () => failures.length === 1);
@@ -90,7 +90,7 @@ describe('a message', () => {
     expect((await refusal).code).toBe('NO_LEADER');
   });
 
-  test('takes buffers along that are handed over, and copies the others', async () => {
+  test('transfers the buffers that are handed over, and copies the others', async () => {
     const { ref } = await start();
     const [copied, moved] = [new Uint8Array([1, 2, 3]), new Uint8Array([4, 5, 6])];
     await expect(ref.echo(copied)).resolves.toEqual(copied);
@@ -99,7 +99,7 @@ describe('a message', () => {
     await expect(ref.fill(3, 9)).resolves.toEqual(new Uint8Array([9, 9, 9]));
   });
 
-  test('or answer that is not plain data is refused, and the actor lives on', async () => {
+  test('or answer that cannot be cloned is refused, and the actor continues', async () => {
     const { ref, failures } = await start();
     for (const error of await Promise.all([ref.echo(() => undefined), ref.answerFunction()].map(rejection))) {
       expect(error.code).toBe('INTERNAL');
@@ -109,7 +109,7 @@ describe('a message', () => {
     expect(failures).toEqual([]);
   });
 
-  test('that is one too many is refused at once, and the next is taken after an answer', async () => {
+  test('above the limit is refused immediately, and the next is accepted after an answer', async () => {
     const { ref } = await start({}, { maxMessages: 2 });
     const gate = ref.waitFor('gate');
     const release = ref.release('gate');
@@ -163,7 +163,7 @@ describe('an actor that fails', () => {
     expect((await rejection(ref.add(1))).code).toBe('SHUTTING_DOWN');
   });
 
-  test('has hung up what requests come in by before its owner ends the thread', async () => {
+  test('has closed its listeners before its owner terminates the thread', async () => {
     const hungUp = new Int32Array(new SharedArrayBuffer(4));
     const seen: number[] = [];
     const { ref } = await start({ hungUp }, { onFailure: () => seen.push(Atomics.load(hungUp, 0)) });
@@ -180,15 +180,15 @@ describe('an actor that fails', () => {
   });
 });
 
-describe('an actor that cannot be made', () => {
-  test('says why, with the code of the error', async () => {
+describe('an actor that cannot be created', () => {
+  test('reports the reason with its error code', async () => {
     const error = await rejection(start({ refuseToStart: true }));
     expect(error.code).toBe('DATA_CORRUPT');
     expect(error.message).toBe('folder /x is corrupt');
     expect(error.cause).toMatchObject({ message: 'page 3' });
   });
 
-  test('for want of an entry names it', async () => {
+  test('names a missing entry point', async () => {
     const entry = new URL('./fixtures/nowhere.mjs', import.meta.url);
     await expect(start({}, { entry })).rejects.toThrow(/nowhere\.mjs/);
   });
@@ -207,14 +207,14 @@ describe('a stop', () => {
     await actor.stop();
   });
 
-  test('that does not come to an end is given up after the drain time', async () => {
+  test('that does not finish is abandoned after the drain time', async () => {
     const { actor, ref } = await start({ hangInDispose: true }, { drainMs: 20 });
     const answer = rejection(ref.waitFor('gate'));
     expect((await rejection(actor.stop())).message).toContain('20 ms');
     expect((await answer).code).toBe('OUTCOME_UNKNOWN');
   });
 
-  test('is told to be stuck while its thread cannot be interrupted', async () => {
+  test('is reported as stuck while its thread cannot be interrupted', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'dcache-stuck-'));
     const file = join(folder, 'go on');
     const { actor, ref } = await start({}, { drainMs: 50, endMs: 50, onStuck: () => writeFileSync(file, '') });

@@ -17,7 +17,7 @@ test('a port is claimed: another process cannot claim it as well', NEEDS_LINUX, 
   expect(execFileSync(process.execPath, ['-e', program], { encoding: 'utf8' })).toBe('EADDRINUSE\n');
 });
 
-test('a port where somebody listens is not free', async () => {
+test('a port with a listener is not free', async () => {
   const [port = 0] = await freePorts(1);
   const server = createServer();
   await new Promise<void>((resolve) => server.listen(port, '127.0.0.1', resolve));

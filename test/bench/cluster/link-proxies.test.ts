@@ -93,7 +93,7 @@ describe('a link', NEEDS_LINUX, () => {
     await two.has('hello held');
   });
 
-  test('cut, lets nothing through until it is mended, then everything in order', async () => {
+  test('that is cut passes nothing until it is restored, and then everything in order', async () => {
     await cut('n1', 'n2');
     for (let i = 0; i < 50; i++) one.socket.write(String(i % 10));
     two.socket.write('held as well');
@@ -109,7 +109,7 @@ describe('a link', NEEDS_LINUX, () => {
     await two.has('!');
   });
 
-  test('slow, takes its time and keeps the order', async () => {
+  test('that is slow delays bytes and keeps their order', async () => {
     const latencies = [60, 0, 30];
     await proxies.set('n1', 'n2', { type: 'slow', latencyMs: () => latencies.shift() ?? 0, bytesPerMs: 1_000 });
     const sentAtMs = performance.now();
@@ -121,7 +121,7 @@ describe('a link', NEEDS_LINUX, () => {
     expect(performance.now() - sentAtMs).toBeGreaterThanOrEqual(59);
   });
 
-  test('slow, lets no more through than its bandwidth', async () => {
+  test('that is slow passes no more than its bandwidth', async () => {
     await proxies.set('n1', 'n2', { type: 'slow', latencyMs: () => 0, bytesPerMs: 10_000 });
     const sentAtMs = performance.now();
     one.socket.write('x'.repeat(1_500_000));
@@ -129,7 +129,7 @@ describe('a link', NEEDS_LINUX, () => {
     expect(performance.now() - sentAtMs).toBeGreaterThanOrEqual(149);
   });
 
-  test('reset, ends its connections, and may be opened anew', async () => {
+  test('that is reset closes its connections, and can be reopened', async () => {
     expect(proxies.reset('n1', 'n3')).toBe(0);
     expect(proxies.reset('n2', 'n1')).toBe(1);
     await until('both ends are closed', () => one.closed && two.closed);

@@ -36,7 +36,7 @@ describe('load', () => {
     expect(latencies).toHaveLength(4);
   });
 
-  it('of the open loop shows a stall to everybody who would have come meanwhile', async () => {
+  it('of the open loop charges a stall to every request that was due meanwhile', async () => {
     const latencies = await latenciesUnder((send) =>
       openLoop(100, performance.now(), { endsAtMs: performance.now() + 1000 }, send),
     );

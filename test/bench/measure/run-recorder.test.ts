@@ -13,7 +13,7 @@ describe('the record of a run', () => {
     expect(byOperation).toEqual({});
   });
 
-  it('tells windows by when answers came, kinds apart and together', () => {
+  it('assigns replies to windows by arrival time, per operation and in total', () => {
     const recorder = new RunRecorder(PART);
     recorder.answered('get', 1000, 1010, 0);
     recorder.answered('set', 1000, 1020, 0);

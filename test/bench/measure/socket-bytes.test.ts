@@ -4,7 +4,7 @@ import { parseSockets, TrafficMeter } from '../../../src/bench/measure/node-samp
 const LINE = (pid: number, local: string, remote: string, sent: number, received: number): string =>
   `ESTAB 0 0 ${local} ${remote} users:(("node",pid=${pid},fd=30)) cubic wscale:10,10 rto:204 bytes_sent:${sent} bytes_acked:${sent} bytes_received:${received} segs_out:5`;
 
-describe('what ss says', () => {
+describe('the output of ss', () => {
   it('is read with counters that the kernel leaves out as zero', () => {
     const text = `${LINE(7, '127.0.0.1:1', '127.0.0.1:2', 100, 50)}\nLISTEN 0 511 *:80 *:* users:(("node",pid=7,fd=3)) cubic\n\nESTAB 0 0 1.2.3.4:5 6.7.8.9:10 cubic\n`;
     expect(parseSockets(text)).toEqual([
@@ -13,7 +13,7 @@ describe('what ss says', () => {
     ]);
   });
 
-  it('is added up from look to look, with what goes to other nodes apart', () => {
+  it('is accumulated between samples, with the traffic to other nodes separate', () => {
     const meter = new TrafficMeter();
     const pids = new Set([7, 8]);
     const look = (...lines: string[]) => meter.advance(parseSockets(lines.join('\n')), pids);

@@ -33,7 +33,7 @@ const MEANING: readonly Seen[] = [
 ];
 
 describe('the reply scanner', () => {
-  it('tells errors, nil, numbers and values apart, whatever is in the values', () => {
+  it('distinguishes errors, nil, numbers and values, whatever the values contain', () => {
     expect(scanned(REPLIES)).toEqual({ seen: MEANING, errorText: 'READONLY not here' });
   });
 

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { keyOf } from '../../../src/bench/workload/entries.js';
 import { RequestBatch } from './request-batch.js';
 
-it('a batch of gets asks for the keys that were set last, each at its place', () => {
+it('a batch of gets requests the keys that were set last, each at its index', () => {
   const batch = new RequestBatch({ operation: 'get', valueBytes: 100, replicas: 1 }, 3);
   const asked = (...keys: readonly number[]): string =>
     keys.map((n) => `*2\r\n$3\r\nGET\r\n$16\r\n${keyOf(n).toString()}\r\n`).join('');

@@ -12,7 +12,7 @@ import { sampleCompare, sampleRun } from './sample-reports.js';
 const withoutScript = (page: string): string => page.replace(/<script>.*<\/script>|<style>.*<\/style>/gs, '');
 
 describe('figures of a run', () => {
-  it('weigh processors by time, and count a node that is down as idle', () => {
+  it('weight CPU usage by time, and count a node that is down as idle', () => {
     // n1: (0.5 x 1 s + 0.1 x 3 s) / 4 s = 0.2; n2: 0.4 x 2 s / 4 s = 0.2; 1000 answers a second
     const { nodes, driver } = cpuPerOperation(sampleRun());
     expect(nodes).toBeCloseTo(400);
@@ -20,7 +20,7 @@ describe('figures of a run', () => {
     expect(cpuPerOperation(sampleRun({ nodes: [] })).nodes).toBeNull();
   });
 
-  it('tell from moments how long each node was not as it should be', () => {
+  it('derive from the events how long each node was unhealthy', () => {
     expect(spellsOf(sampleRun()).map(({ type, nodeId, fromMs, toMs }) => [type, nodeId, fromMs, toMs])).toEqual([
       ['down', 'n2', 1000, 2000],
       ['refilling', 'n2', 2000, 3500],
@@ -57,7 +57,7 @@ describe('the page', () => {
     expect(places).toHaveLength(11);
   });
 
-  it('tells figures, ratios, overlaps, and that clients and servers shared the machine', () => {
+  it('shows figures, ratios, overlaps, and that clients and servers shared the machine', () => {
     for (const words of [
       'Clients and servers shared one machine',
       'A holds 2,000 bytes; its floor is 1,733, 3 full copies would take 3,120',
@@ -74,7 +74,7 @@ describe('the page', () => {
     expect(withoutScript(page)).not.toMatch(/NaN|Infinity|undefined/);
   });
 
-  it('has a fault in the row of the time that it tells', () => {
+  it('shows a fault in the row of its displayed time', () => {
     const rowOf = (atMs: number): string | undefined => {
       const faults = [{ type: 'restart' as const, nodes: ['n2'], plannedAtMs: atMs, atMs }];
       const { text } = renderFigure(

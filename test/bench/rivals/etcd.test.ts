@@ -6,7 +6,7 @@ import { FakeNode, mapAnswers } from '../../support/fake-node.js';
 
 afterEach(() => void vi.unstubAllEnvs());
 
-test('a channel to this machine does not go through the proxy of the company', async () => {
+test('a loopback channel bypasses the HTTP proxy', async () => {
   let asked = 0;
   const proxy = createServer((socket) => {
     asked++;

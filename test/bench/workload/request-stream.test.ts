@@ -36,8 +36,8 @@ describe('a stream of requests', () => {
   });
 });
 
-describe('the keys that there are', () => {
-  it('are those below the first one whose insert is under way, in whatever order inserts end', () => {
+describe('the existing keys', () => {
+  it('are those below the first insert in flight, in whatever order inserts complete', () => {
     fc.assert(
       fc.property(
         fc.shuffledSubarray(
@@ -58,7 +58,7 @@ describe('the keys that there are', () => {
 });
 
 describe('a workload', () => {
-  it('that nobody knows is refused with the names that there are', () => {
+  it('that is unknown is refused with the valid names', () => {
     expect(() => workloadNamed('ycsb-z')).toThrow(/there is no workload "ycsb-z"; it is one of forerunner-a, .*ycsb-f/);
     expect(workloadNamed('YCSB-A').name).toBe('ycsb-a');
   });

@@ -35,7 +35,7 @@ async function found(wanted: Wanted, trusted = authority): Promise<Finding> {
 }
 
 describe('the certificate of a node', () => {
-  test('is well for a year', async () => {
+  test('that is valid for a year passes', async () => {
     expect(await found({})).toMatchObject({ check: 'certificate of n1', state: 'ok', message: 'valid for 49 days' });
   });
 
@@ -43,13 +43,13 @@ describe('the certificate of a node', () => {
     ['ends soon', { days: 5 }, 'warning', /valid for 4 days/],
     ['has ended', { days: -2 }, 'problem', /expired on/],
     ['is for other hosts', { hosts: ['cache.example.com'] }, 'problem', /not valid for 127.0.0.1.*cache.example.com/],
-  ])('that %s is told, with the way out', async (_, wanted, state, message) => {
+  ])('that %s is reported with the remedy', async (_, wanted, state, message) => {
     const finding = await found(wanted);
     expect(finding).toMatchObject({ state, message: expect.stringMatching(message) as string });
     expect(finding.fix).toMatch(/tls init --renew/);
   });
 
-  test('of another authority is not trusted', async () => {
+  test('of another CA is not trusted', async () => {
     const other = await TestAuthority.make();
     expect(await found({}, other)).toMatchObject({
       state: 'problem',
@@ -64,7 +64,7 @@ describe('the certificate of a node', () => {
   });
 });
 
-test("one's own is told by its name", async () => {
+test("the user's own certificate is reported by its name", async () => {
   const { cert } = await authority.sign('shop');
   expect(new X509Certificate(cert).subject).toBe('CN=shop');
   expect(checkOwnCertificate(cert, Date.now())).toMatchObject({ state: 'ok', message: 'CN=shop: valid for 49 days' });

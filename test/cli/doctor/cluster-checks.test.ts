@@ -78,7 +78,7 @@ function probe(nodes: readonly NodeReport[], changes: Partial<ClusterProbe> = {}
 const endpoints = ['n1:7101', 'n2:7101', 'n3:7101'];
 
 describe('a cluster', () => {
-  test('that is well has nothing to be fixed', async () => {
+  test('that is healthy has no findings', async () => {
     const findings = await checkCluster(endpoints, probe([node('n1'), node('n2'), node('n3')]), true);
     expect(findings.map(({ state }) => state)).toEqual(Array.from({ length: 7 }, () => 'ok'));
   });
@@ -95,7 +95,7 @@ describe('a cluster', () => {
     });
   });
 
-  test('need not be at all places of the default layout', async () => {
+  test('need not use all addresses of the default layout', async () => {
     const places = [...endpoints, 'n4:7101', 'n5:7101'];
     const findings = await checkCluster(places, probe([node('n1'), node('n2'), node('n3')]), false);
     expect(findings.map(({ state }) => state)).toEqual(Array.from({ length: 7 }, () => 'ok'));
@@ -107,13 +107,13 @@ describe('a cluster', () => {
     expect(findings.find(({ check }) => check === 'cluster')).toMatchObject({ state: 'problem' });
   });
 
-  test('that does not answer at all is told how to be started', async () => {
+  test('that does not respond gets the command that starts it', async () => {
     const findings = await checkCluster(endpoints, probe([]), true);
     expect(findings).toHaveLength(3);
     expect(findings[0]?.fix).toContain('dcache cluster start');
   });
 
-  test('and, where nobody has named places, told once', async () => {
+  test('gets that advice once if no endpoints were given', async () => {
     expect(await checkCluster(endpoints, probe([]), false)).toEqual([
       expect.objectContaining({
         check: 'cluster',
@@ -123,14 +123,14 @@ describe('a cluster', () => {
     ]);
   });
 
-  test('whose clocks disagree is told how to set them', async () => {
+  test('whose clocks disagree gets advice on setting them', async () => {
     const late = { wallClock: () => Promise.resolve(Date.now() - 60_000) };
     const findings = await checkCluster(['n1:7101'], probe([node('n1')], late), true);
     expect(findings.at(-1)).toMatchObject({ state: 'problem', fix: expect.stringContaining('set-ntp') as string });
   });
 });
 
-test('a clock that cannot be read is told, and no problem', async () => {
+test('an unreadable clock is reported, and is not a problem', async () => {
   const silent = { wallClock: () => Promise.reject(new Error('connect ECONNREFUSED')) };
   const findings = await checkCluster(['n1:7101'], probe([node('n1')], silent), true);
   expect(findings.at(-1)).toMatchObject({
@@ -140,7 +140,7 @@ test('a clock that cannot be read is told, and no problem', async () => {
   });
 });
 
-test('where a cluster knows its users, the doctor says how to name one', async () => {
+test('in a cluster with users, the doctor explains how to log in', async () => {
   const asking = {
     nodeReport: () => Promise.reject(new DcacheError('NOT_AUTHENTICATED', 'give a user name and a password')),
   };
@@ -159,7 +159,7 @@ describe('this machine', () => {
     expect(checkNode('22.4.1', true)).toMatchObject({ state: 'ok', fix: undefined });
   });
 
-  test('without its addons is told how to build them', () => {
+  test('without its addons gets build instructions', () => {
     const missing = (name: string): never => {
       throw new Error(`Cannot find module '${name}'\nRequire stack: ...`);
     };
@@ -170,14 +170,14 @@ describe('this machine', () => {
     ]);
   });
 
-  test('gets no folder made by being asked about it', async () => {
+  test('gets no directory created by the check', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'dcache-doctor-'));
     expect(await checkDataFolder(join(folder, 'a/b'))).toMatchObject({ check: 'data directory', fix: undefined });
     expect(existsSync(join(folder, 'a'))).toBe(false);
     rmSync(folder, { recursive: true });
   });
 
-  test('with a data folder on the disk of another machine is a problem', async () => {
+  test('with a data directory on a network disk has a problem', async () => {
     const nfs = (): ReturnType<NonNullable<Parameters<typeof checkDataFolder>[1]>> =>
       Promise.resolve({ type: 0x6969, bavail: 2 ** 40, bsize: 4_096 });
     expect(await checkDataFolder(tmpdir(), nfs)).toMatchObject({
@@ -186,7 +186,7 @@ describe('this machine', () => {
     });
   });
 
-  test('with a file where the data folder should be is a problem', async () => {
+  test('with a file in place of the data directory has a problem', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'dcache-doctor-'));
     const file = join(folder, 'file');
     writeFileSync(file, '');

@@ -15,14 +15,14 @@ afterEach(() => {
   rmSync(folder, { recursive: true });
 });
 
-test('a password is what stands in its file, without the line end of the editor', () => {
+test('a password is the content of its file, without a trailing line break', () => {
   const file = join(folder, 'password');
   writeFileSync(file, ' with spaces \r\n');
   expect(credentialsOf({ user: 'shop', 'password-file': file })).toMatchObject({ password: ' with spaces ' });
   expect(() => credentialsOf({ 'password-file': join(folder, 'none') })).toThrow(/^--password-file cannot be read/);
 });
 
-test('a local cluster is not begun where its nodes could not be asked whether they serve', async () => {
+test('a local cluster is not started if its readiness could not be checked', async () => {
   vi.stubEnv('DCACHE_USER', 'root');
   vi.stubEnv('DCACHE_PASSWORD', '');
   const options = {

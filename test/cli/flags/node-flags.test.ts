@@ -30,7 +30,7 @@ test.each(SETTING_NAMES)('%s becomes the same option as a flag and in the file',
   expect(parseConfig('c.yaml', JSON.stringify({ [name]: value }))).toMatchObject({ [name]: value });
 });
 
-test('flags become options, lists of peers are taken apart', async () => {
+test('flags become options, and lists of peers are split', async () => {
   const options = await nodeOptions({ 'tick-ms': 20, 'control-listen': 'a:1', peers: ' n1=a:1, n2=b:1,' });
   expect(options).toMatchObject({ tickMs: 20, controlListen: 'a:1', peers: ['n1=a:1', 'n2=b:1'] });
   expect(options).not.toHaveProperty('id');

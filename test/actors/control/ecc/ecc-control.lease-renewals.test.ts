@@ -33,7 +33,7 @@ beforeEach(() => {
   renewals.answer(2, RENEWAL);
 });
 
-test('the first answer goes at once, the next ones with what Raft sends, the newest alone', () => {
+test("the first reply is sent immediately, and of later ones only the newest, with Raft's messages", () => {
   expect(sent).toEqual([{ to: 2, sequence: 1 }]);
   nowMs = 100;
   renewals.answer(2, { ...RENEWAL, sequence: 2 });
@@ -50,7 +50,7 @@ test.each<[string, Partial<HeartbeatReply>]>([
   ['a group that the lease is not for', { exceptGroups: [2] }],
   ['another life of the node', { incarnation: 8 as Incarnation }],
   ['no lease', { leaseMs: 0 }],
-])('an answer with %s goes at once, in place of one that waits', (_, keyEvents) => {
+])('a reply with %s is sent immediately, and replaces a deferred one', (_, keyEvents) => {
   nowMs = 100;
   renewals.answer(2, { ...RENEWAL, sequence: 2 });
   renewals.answer(2, { ...RENEWAL, ...keyEvents, sequence: 3 });
@@ -58,7 +58,7 @@ test.each<[string, Partial<HeartbeatReply>]>([
   expect(sent.slice(1)).toEqual([{ to: 2, sequence: 3 }]);
 });
 
-test('without a lease, or after a silence, nothing waits: the node may stand still for want of it', () => {
+test('no reply is deferred without a lease or after a silence, because the node may be stalled', () => {
   renewals.answer(3, { ...RENEWAL, leaseMs: 0 });
   renewals.answer(3, { ...RENEWAL, leaseMs: 0, sequence: 2 });
   expect(sent.slice(1).map(({ sequence }) => sequence)).toEqual([1, 2]);
@@ -67,7 +67,7 @@ test('without a lease, or after a silence, nothing waits: the node may stand sti
   expect(sent.at(-1)).toEqual({ to: 2, sequence: 9 });
 });
 
-test('nothing waits where Raft sends more rarely than nodes do', () => {
+test("no reply is deferred if Raft's heartbeats are rarer than those of nodes", () => {
   renewals = renewalsWith(150);
   renewals.answer(2, RENEWAL);
   renewals.answer(2, { ...RENEWAL, sequence: 2 });

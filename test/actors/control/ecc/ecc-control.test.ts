@@ -39,7 +39,7 @@ test('leases are renewed for as long as heartbeats are answered', async () => {
   }
 });
 
-test('a silent node loses its lease before the others take it out', async () => {
+test('a silent node loses its lease before the others remove it', async () => {
   await cluster.settle();
   await cluster.scheduler.advance(quietAfterElectionMs(DEFAULT_ECC_TIMINGS));
   const [lost, other] = cluster.followers;
@@ -56,7 +56,7 @@ test('a silent node loses its lease before the others take it out', async () => 
   expect(other.holdsLease).toBe(true);
 });
 
-test('who is away for too long votes no more until it is back (I16)', async () => {
+test('a node that is down for too long loses its vote until it returns (I16)', async () => {
   const waitMs = 2_000;
   cluster = new EccCluster(3, 2, waitMs);
   await cluster.settle();
@@ -111,7 +111,7 @@ test('a leader cut off from the quorum grants no more leases, not even to itself
   expect(leader.grant.leaseEndMs).toBeLessThan(cutMs + minElectionTimeoutMs + leaseMs);
 });
 
-test('when the leader dies, the next one grants leases at once and takes it out after the quiet time', async () => {
+test('after the leader dies, the next one grants leases immediately and removes it after the quiet period', async () => {
   await cluster.settle();
   const dead = cluster.leader;
   silence(dead);
@@ -132,7 +132,7 @@ test('when the leader dies, the next one grants leases at once and takes it out 
   );
 });
 
-test('a node whose main thread hangs is taken out, though its control thread lives', async () => {
+test('a node whose main thread hangs is removed although its control thread runs', async () => {
   await cluster.settle();
   await cluster.scheduler.advance(quietAfterElectionMs(DEFAULT_ECC_TIMINGS));
   const [hung, other] = cluster.followers as [EccNode, EccNode];
@@ -141,7 +141,7 @@ test('a node whose main thread hangs is taken out, though its control thread liv
   expect(hung.holdsLease).toBe(false);
 });
 
-test('a primary whose links are broken is asked to let go, and leaves with a new epoch once it has', async () => {
+test('a primary with broken links is asked to release its group, and then leaves in a new epoch', async () => {
   await cluster.settle();
   await cluster.scheduler.advance(quietAfterElectionMs(DEFAULT_ECC_TIMINGS));
   const [sick] = cluster.followers as [EccNode];
@@ -156,7 +156,7 @@ test('a primary whose links are broken is asked to let go, and leaves with a new
   expect(cluster.leader.map.groups[request.group]?.epoch).toBe(request.epoch + 1);
 });
 
-test('a primary that is asked and does not let go gets no more leases for that group', async () => {
+test('a primary that does not release its group gets no more leases for it', async () => {
   await cluster.settle();
   await cluster.scheduler.advance(quietAfterElectionMs(DEFAULT_ECC_TIMINGS));
   const [sick] = cluster.followers as [EccNode];
@@ -181,7 +181,7 @@ test('a restarted node has the map as soon as it has read its log', async () => 
   expect(restarted.view).toMatchObject({ size: 3, needed: 2 });
 });
 
-test('a node restarted behind a snapshot begins with the map in it', async () => {
+test("a node that restarts from a snapshot begins with the snapshot's map", async () => {
   await cluster.settle();
   const [node] = cluster.followers as [EccNode];
   const { map, mapIndex: index } = node;
@@ -194,12 +194,12 @@ test('a node restarted behind a snapshot begins with the map in it', async () =>
   expect([restarted.restored, restarted.mapIndex, restarted.map]).toEqual([index, index, map]);
 });
 
-test('it takes k nodes, and never less than a majority', () => {
+test('serving needs k nodes, and at least a majority', () => {
   expect(new EccCluster(3, 1).nodes[0]?.view).toMatchObject({ size: 4, needed: 3 });
   expect(new EccCluster(2, 0).nodes[0]?.view).toMatchObject({ size: 2, needed: 2 });
 });
 
-describe('a node that is taken out of the cluster', () => {
+describe('a node that is removed from the cluster', () => {
   /** Settles without being waited for. */
   const removing = ({ self }: EccNode): { outcome: string } => {
     const removal = { outcome: '' };
@@ -212,7 +212,7 @@ describe('a node that is taken out of the cluster', () => {
   const knows = (where: EccNode, { self }: EccNode): boolean =>
     where.view?.members.some(({ nodeId }) => nodeId === self.nodeId) ?? false;
 
-  test('leaves its groups first if it is up, having let go of what it leads, and joins none again', async () => {
+  test('first releases its partitions and leaves its groups if it is up, and joins none again', async () => {
     await cluster.settle();
     await cluster.scheduler.advance(quietAfterElectionMs(DEFAULT_ECC_TIMINGS));
     const [node, other] = cluster.followers as [EccNode, EccNode];
@@ -249,7 +249,7 @@ describe('a node that is taken out of the cluster', () => {
     expect([isInSync(cluster.leader, node), knows(cluster.leader, node)]).toEqual([true, true]);
   });
 
-  test('stays, and joins what it has left, when leadership moves on meanwhile', async () => {
+  test('stays and rejoins its groups if the leader changes meanwhile', async () => {
     await cluster.settle();
     await cluster.scheduler.advance(quietAfterElectionMs(DEFAULT_ECC_TIMINGS));
     const [node] = cluster.followers as [EccNode];
@@ -264,7 +264,7 @@ describe('a node that is taken out of the cluster', () => {
   });
 });
 
-test('a leader finds somebody to take over also just after it has begun to count anew who answers', async () => {
+test('a leader finds a successor even just after it has reset its record of active peers', async () => {
   await cluster.settle();
   const { leader } = cluster;
   // Connections stand, and answers are late.

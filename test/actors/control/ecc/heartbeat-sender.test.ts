@@ -97,7 +97,7 @@ test('every interval the leader gets a heartbeat with the last report of the mai
   });
 });
 
-test('nothing is sent while no leader is known, and a new one is told at once', async () => {
+test('nothing is sent without a leader, and a new leader gets a heartbeat immediately', async () => {
   leader = 0;
   sent = [];
   await scheduler.advance(3 * heartbeatMs);
@@ -107,7 +107,7 @@ test('nothing is sent while no leader is known, and a new one is told at once', 
   expect(sent.map(({ to }) => to)).toEqual([3]);
 });
 
-test('what the next change of the map may wait for is told at once', () => {
+test('a report that a map change may depend on is sent immediately', () => {
   const before = sent.length;
   sender.onReport({ ...EMPTY_REPORT, freeBytes: 1 });
   expect(sent.length).toBe(before);
@@ -117,20 +117,20 @@ test('what the next change of the map may wait for is told at once', () => {
   expect(sent.length).toBe(before + 1);
 });
 
-test('a lease counts from when its heartbeat was sent, however long the reply was under way', async () => {
+test('a lease counts from when its heartbeat was sent, however late the reply is', async () => {
   const heartbeat = lastSent();
   await scheduler.advance(150);
   sender.onReply(replyTo(heartbeat));
   expect(grants).toEqual([{ leaseEndMs: leaseMs, mapIndex: 7, exceptGroups: [] }]);
 });
 
-test('a reply that grants nothing does not end the lease before it', () => {
+test('a reply without a grant does not end the current lease', () => {
   sender.onReply(replyTo(lastSent()));
   sender.onReply(replyTo(lastSent(), { leaseMs: 0 }));
   expect(grants).toEqual([{ leaseEndMs: leaseMs, mapIndex: 7, exceptGroups: [] }]);
 });
 
-test('a leader that grants nothing yet is told at once that its answer has come, once a term', () => {
+test('a reply without a grant is confirmed immediately, once per term', () => {
   const before = sent.length;
   sender.onReply(replyTo(lastSent(), { leaseMs: 0, term: 5 }));
   expect(sent.length).toBe(before + 1);
@@ -141,14 +141,14 @@ test('a leader that grants nothing yet is told at once that its answer has come,
   expect(lastSent().answeredIn).toBe(5);
 });
 
-test('an answer to an earlier life proves nothing of this one', () => {
+test('a reply to an earlier incarnation proves nothing about this one', () => {
   const before = sent.length;
   const earlier = (SELF.incarnation + 1) as Incarnation;
   sender.onReply(replyTo(lastSent(), { incarnation: earlier, leaseMs: 0, term: 5 }));
   expect(sent.length).toBe(before);
 });
 
-test('a request to let go is handed on', () => {
+test('a release request is passed to the main thread', () => {
   sender.onReply(replyTo(lastSent(), { leaseMs: 0, letGo: [{ group: 2, epoch: 9 }] }));
   expect(letGo).toEqual([{ group: 2, epoch: 9 }]);
 });
@@ -172,13 +172,13 @@ test('nothing is sent when it has stopped', async () => {
   expect(sent.length).toBe(count);
 });
 
-test('what the leader waits for, and that it will not let the node go, is told on', () => {
+test('handover requests and a refusal to leave are passed to the main thread', () => {
   sender.onReply(replyTo(lastSent(), { handOver: [{ group: 3, epoch: 4 }], leaveRefused: true }));
   expect(handOver).toEqual([{ group: 3, epoch: 4 }]);
   expect(refusals).toBe(1);
 });
 
-test('a node that is leaving speaks whenever the map has changed: it is its turn for the next group', () => {
+test('a leaving node sends a heartbeat after each map change, to hand over its next group', () => {
   const before = sent.length;
   sender.onReport({ ...EMPTY_REPORT, mapIndex: 1 });
   expect(sent.length).toBe(before);

@@ -25,7 +25,7 @@ test('a grant holds up to its end', () => {
   expect(lease.isHeldFor(0)).toBe(false);
 });
 
-test('a grant counts once the map is applied as far as it says', () => {
+test('a grant counts once the map is applied up to its index', () => {
   grant = { leaseEndMs: 1_500, leaseMapIndex: 7, exceptGroups: [] };
   lease.onMapApplied(6);
   expect(lease.isHeldFor(0)).toBe(false);
@@ -43,14 +43,14 @@ test('a grant that does not count yet does not end an earlier one', () => {
   expect(lease.isHeldFor(0)).toBe(false);
 });
 
-test('a control thread that begins anew does not take a grant back', () => {
+test('a restarted control thread does not revoke a grant', () => {
   grant = { leaseEndMs: 1_500, leaseMapIndex: 0, exceptGroups: [] };
   expect(lease.isHeldFor(0)).toBe(true);
   grant = { leaseEndMs: 0, leaseMapIndex: 0, exceptGroups: [] };
   expect(lease.leftMs).toBe(500);
 });
 
-test('a grant that was looked at while it counted holds when a newer one does not count yet', () => {
+test('a grant that was valid when it was read holds while a newer one is not valid yet', () => {
   grant = { leaseEndMs: 1_500, leaseMapIndex: 3, exceptGroups: [] };
   lease.onMapApplied(3);
   nowMs = 1_300;
@@ -62,7 +62,7 @@ test('a grant that was looked at while it counted holds when a newer one does no
   expect(lease.leftMs).toBe(200);
 });
 
-test('a group that a grant leaves out keeps what it had', () => {
+test('a group that a grant excludes keeps its previous lease', () => {
   grant = { leaseEndMs: 1_500, leaseMapIndex: 0, exceptGroups: [] };
   lease.check();
   grant = { leaseEndMs: 1_700, leaseMapIndex: 0, exceptGroups: [3] };

@@ -12,7 +12,7 @@ test('there is no lease before one is published; then the latest is read, end, i
   expect(read()).toBe(read());
 });
 
-test('what cannot be said is not granted', () => {
+test('a grant that cannot be encoded is not published', () => {
   const memory = newLeaseMemory();
   const read = leaseReader(memory);
   leasePublisher(memory)({ leaseEndMs: 1234.5, mapIndex: 17, exceptGroups: [1_024] });

@@ -23,7 +23,7 @@ beforeEach(() => {
 
 const takeFoundersPlace = (): void => identity.takePlace({ type: 'found', raftId: 2 as RaftId, founders: [1, 2, 3] });
 
-test('a fresh folder has no place', () => {
+test('an empty directory has no enrollment', () => {
   expect([identity.raftId, identity.clusterId]).toEqual([0, undefined]);
   expect(identity.nodeIdentity()).toMatchObject({ nodeId: 'n1', raftId: 0, clusterId: '' });
 });
@@ -39,7 +39,7 @@ test('a node that joins belongs to its cluster from the start', () => {
   expect(identity.nodeIdentity()).toMatchObject({ raftId: 4, clusterId: CLUSTER });
 });
 
-test('the founding entry alone binds nobody: it may still be overwritten', () => {
+test('the founding entry alone binds no node, because it may be overwritten', () => {
   takeFoundersPlace();
   identity.beforeAppend({ entries: [opening(1), founding(2)], snapshot: undefined });
   expect(identity.clusterId).toBeUndefined();
@@ -48,7 +48,7 @@ test('the founding entry alone binds nobody: it may still be overwritten', () =>
   expect(identity.clusterId).toBe(OTHER_CLUSTER);
 });
 
-test('the first entry behind it binds for good, before that is durable', () => {
+test('the first entry after it binds permanently, before it is durable', () => {
   takeFoundersPlace();
   identity.beforeAppend({ entries: [opening(1), founding(2), opening(3)], snapshot: undefined });
   expect(identity.clusterId).toBeUndefined();
@@ -69,7 +69,7 @@ test('a committed founding binds', () => {
   expect(identity.clusterId).toBe(CLUSTER);
 });
 
-test('what an earlier life had in its log is remembered', () => {
+test('the log of an earlier incarnation is remembered', () => {
   takeFoundersPlace();
   log.append({ entries: [founding(1)], hardState: { term: 1, vote: 0, commit: 0 }, snapshot: undefined });
   const again = new ClusterIdentity(log, self, () => 1);

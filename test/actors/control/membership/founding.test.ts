@@ -74,7 +74,7 @@ beforeEach(() => {
   });
 });
 
-test('says why no connection comes about where somebody is, unless that passes at once', async () => {
+test('reports why a running peer rejects the connection, unless that is transient', async () => {
   const refused = new UnsafeAddress(N2, 'its certificate has expired');
   peers.hellos.set(N2, refused);
   founding.start();
@@ -85,7 +85,7 @@ test('says why no connection comes about where somebody is, unless that passes a
   expect(progress.at(-1)).toBeUndefined();
 });
 
-test('asks again, round after round, until a majority is there; then founds', async () => {
+test('retries until a majority is up, and then founds the cluster', async () => {
   founding.start();
   await scheduler.advance(1_000);
   expect(places).toEqual([]);
@@ -107,7 +107,7 @@ test('joins a cluster that one of the peers belongs to', async () => {
   expect(places).toEqual([{ type: 'joined', raftId: 4, clusterId: CLUSTER, founders: [1, 2, 3] }]);
 });
 
-test('follows the word about who leads, and does not ask in circles', async () => {
+test('follows redirects to the leader without looping', async () => {
   peers.hellos.set(N2, aMember('n2'));
   peers.joins.set(N2, { type: 'ask-leader', controlAddress: 'leader:1' });
   peers.joins.set('leader:1', { type: 'ask-leader', controlAddress: N2 });
@@ -121,7 +121,7 @@ test('follows the word about who leads, and does not ask in circles', async () =
   expect(places).toHaveLength(1);
 });
 
-test('tells why it is not admitted, and goes on asking', async () => {
+test('reports why it is not admitted, and keeps retrying', async () => {
   peers.hellos.set(N2, aMember('n2'));
   peers.joins.set(N2, new DcacheError('NOT_A_MEMBER', 'nobody expects n1'));
   founding.start();
@@ -133,7 +133,7 @@ test('tells why it is not admitted, and goes on asking', async () => {
   expect(places).toHaveLength(1);
 });
 
-test('tells why a peer refuses its greeting', async () => {
+test('reports why a peer rejects its handshake', async () => {
   peers.hellos.set(N2, new DcacheError('CONFIG_INVALID', 'another mode'));
   founding.start();
   await scheduler.settle();
@@ -141,7 +141,7 @@ test('tells why a peer refuses its greeting', async () => {
   expect(places).toEqual([]);
 });
 
-test('an admission to a cluster without a proper name is not taken', async () => {
+test('rejects an admission with an invalid cluster id', async () => {
   peers.hellos.set(N2, aMember('n2'));
   peers.joins.set(N2, { ...ADMITTED, clusterId: 'x' });
   founding.start();
@@ -149,7 +149,7 @@ test('an admission to a cluster without a proper name is not taken', async () =>
   expect(progress).toEqual([`${N2} answered with a malformed cluster id`]);
 });
 
-test('once stopped it asks nobody and takes no place', async () => {
+test('sends no requests and accepts no enrollment once stopped', async () => {
   founding.start();
   founding.stop();
   peers.hellos.set(N2, nodeIdentity('n2'));

@@ -39,8 +39,8 @@ const place = (raftId: number): JoinAnswer => ({
   founders: [1],
 });
 
-describe('who asks for a place', () => {
-  test('is asked back at the address that it names, and admitted', async () => {
+describe('a joining node', () => {
+  test('is called back at its address, and admitted', async () => {
     const answer = desk.ask(asking, false);
     expect(hellos.map(({ address }) => address)).toEqual(['10.0.0.4:7204']);
     expect(admitted).toEqual([]);
@@ -49,7 +49,7 @@ describe('who asks for a place', () => {
     expect(admitted).toEqual([asking]);
   });
 
-  test('is turned away when it has been started again since', async () => {
+  test('is rejected if it has restarted since its request', async () => {
     const answer = desk.ask(asking, false);
     hellos[0]?.answer(later);
     await expect(answer).rejects.toMatchObject({
@@ -59,14 +59,14 @@ describe('who asks for a place', () => {
     expect(admitted).toEqual([]);
   });
 
-  test('is turned away when it has its place already', async () => {
+  test('is rejected if it is already enrolled', async () => {
     const answer = desk.ask(asking, false);
     hellos[0]?.answer({ ...asking, raftId: 6 });
     await expect(answer).rejects.toMatchObject({ code: 'NODE_ID_IN_USE' });
     expect(admitted).toEqual([]);
   });
 
-  test('is told whose address it gives as its own', async () => {
+  test('learns which node owns the address that it claims', async () => {
     const answer = desk.ask(asking, false);
     hellos[0]?.answer(nodeIdentity('n2', { controlAddress: asking.controlAddress, raftId: 2 }));
     await expect(answer).rejects.toMatchObject({
@@ -75,7 +75,7 @@ describe('who asks for a place', () => {
     });
   });
 
-  test('is told what to look at when it cannot be reached', async () => {
+  test('learns what to check if it is unreachable', async () => {
     const answer = desk.ask(asking, false);
     hellos[0]?.fail(new DcacheError('DEADLINE_EXCEEDED', '10.0.0.4:7204 did not answer within 1000 ms'));
     await expect(answer).rejects.toMatchObject({
@@ -85,8 +85,8 @@ describe('who asks for a place', () => {
   });
 });
 
-describe('requests that meet', () => {
-  test('the request of a later life waits for that of an earlier one, whose answer may be long under way', async () => {
+describe('concurrent requests', () => {
+  test('the request of a later incarnation waits for a slow one of an earlier incarnation', async () => {
     const first = desk.ask(asking, false);
     await expect(desk.ask(later, false)).rejects.toMatchObject({
       code: 'OVERLOADED',
@@ -100,7 +100,7 @@ describe('requests that meet', () => {
     expect(admitted).toEqual([asking, later]);
   });
 
-  test('a process that asks twice is asked back once', async () => {
+  test('a process that asks twice is called back once', async () => {
     const answers = [desk.ask(asking, false), desk.ask(asking, false)];
     expect(hellos).toHaveLength(1);
     hellos[0]?.answer(asking);
@@ -123,13 +123,13 @@ describe('requests that meet', () => {
 });
 
 describe('leadership', () => {
-  test('without it nobody is asked back', async () => {
+  test('a follower calls back no node', async () => {
     term = undefined;
     await expect(desk.ask(asking, false)).rejects.toMatchObject({ code: 'NO_LEADER' });
     expect(hellos).toEqual([]);
   });
 
-  test('lost meanwhile, or lost and won again, admits nobody: another leader may have admitted a later life', async () => {
+  test('losing it, even briefly, cancels an admission, because another leader may have admitted a later incarnation', async () => {
     for (const [i, now] of [undefined, 5].entries()) {
       term = 3;
       const answer = desk.ask(asking, false);

@@ -18,11 +18,11 @@ beforeEach(() => {
   book = new PeerBook(THREE, members);
 });
 
-test('before anything is known the founders are looked for', () => {
+test('the founders are the peers until members are known', () => {
   expect(addresses()).toEqual(['127.0.0.1:7202', '127.0.0.1:7203']);
 });
 
-test('where a member says that it is counts more than where the log has it, until the log has it there as well', () => {
+test("a member's announced address overrides the log until the log has it too", () => {
   apply({ type: 'found', clusterId: CLUSTER, founders: [member(1), member(2), member(3)] });
   const moved = nodeIdentity('n2', { raftId: 2, clusterId: CLUSTER, controlAddress: '10.0.0.2:7202' });
   expect(book.onPeerIdentity(moved)).toBe(true);
@@ -35,14 +35,14 @@ test('where a member says that it is counts more than where the log has it, unti
   expect(addresses()).toEqual(['127.0.0.1:7202', '127.0.0.1:7203']);
 });
 
-test('a node of another name does not take the place of a member', () => {
+test('a node with another id does not replace a member', () => {
   apply({ type: 'found', clusterId: CLUSTER, founders: [member(1), member(2), member(3)] });
   expect(book.onPeerIdentity(nodeIdentity('n9', { raftId: 2, clusterId: OTHER_CLUSTER, controlAddress: 'h:1' }))).toBe(
     false,
   );
 });
 
-test('other addresses than those of the log are worth a look', () => {
+test('addresses that differ from the log trigger a check', () => {
   expect(book.hasOtherAddresses).toBe(false);
   const moved = [1, 2, 3].map((raftId) => ({ ...member(raftId), controlAddress: `10.0.0.${raftId}:7201` }));
   apply({ type: 'found', clusterId: CLUSTER, founders: moved });

@@ -27,7 +27,7 @@ describe('the version of the cluster', () => {
     await node.scheduler.settle();
   };
 
-  test('rises once every member has introduced itself with a release that knows the next', async () => {
+  test('rises once every member has announced a release that supports the next version', async () => {
     node = new LoneLeader();
     await node.lead([member(1), member(2)]);
     node.membership.onPeerIdentity(nodeIdentity('n1', { raftId: 1 }));
@@ -39,7 +39,7 @@ describe('the version of the cluster', () => {
     expect(node.members.version).toBe(NEWEST_CLUSTER_VERSION);
   });
 
-  test('does not rise while a node is given a place that may not know it, nor is one let in after it was asked to', async () => {
+  test('does not rise while an older node is being admitted, and no older node is admitted once the rise is proposed', async () => {
     node.membership.onPeerIdentity(nodeIdentity('n1', { raftId: 1 }));
     await settled(node.membership.expect('n4'));
     const old = { ...newcomer, newestVersion: 1 };
@@ -56,8 +56,8 @@ describe('the version of the cluster', () => {
   });
 });
 
-describe('a node that asks for a place', () => {
-  test('is turned away when nobody expects it, with the command that changes that', async () => {
+describe('a joining node', () => {
+  test('is rejected if it is not expected, with the command that adds it', async () => {
     expect(await settled(node.membership.admit(newcomer, false))).toMatchObject({
       code: 'NOT_A_MEMBER',
       message: 'the cluster does not expect a node named n4; run `dcache cluster add n4` first',
@@ -74,11 +74,11 @@ describe('a node that asks for a place', () => {
     expect(node.members.expected).toEqual([]);
   });
 
-  test('under the name of a node that is up is turned away', async () => {
+  test('is rejected if a node with its id is up', async () => {
     expect(await settled(node.membership.admit(nodeIdentity('n1'), false))).toMatchObject({ code: 'NODE_ID_IN_USE' });
   });
 
-  test('is admitted from another address where the founder of its name was never there', async () => {
+  test('is admitted from another address if the founder with its id never ran', async () => {
     node = new LoneLeader();
     await node.lead([member(1), { ...member(2), clientAddress: '' }, member(3)]);
     const elsewhere = (nodeId: string): NodeIdentity => nodeIdentity(nodeId, { controlAddress: '10.0.0.9:7201' });
@@ -86,13 +86,13 @@ describe('a node that asks for a place', () => {
     expect(await settled(node.membership.admit(elsewhere('n3'), false))).toMatchObject({ code: 'NODE_ID_IN_USE' });
   });
 
-  test('is told to come again while the cluster is being founded', async () => {
+  test('is asked to retry while the cluster is being founded', async () => {
     const unfounded = new LoneLeader();
     await unfounded.elect();
     await expect(unfounded.membership.admit(newcomer, false)).rejects.toMatchObject({ code: 'NO_LEADER' });
   });
 
-  test('comes back under a new raft id when its data are lost, not while its old self is connected', async () => {
+  test('rejoins with a new Raft id after losing its data, but not while its previous process is connected', async () => {
     await settled(node.membership.expect('n4'));
     await settled(node.membership.admit(newcomer, false));
     node.connected.set(2, newcomer.controlAddress);
@@ -103,14 +103,14 @@ describe('a node that asks for a place', () => {
     expect(names()).toEqual(['n1=1', 'n4=3']);
   });
 
-  test('gets one place, however often one process asks', async () => {
+  test('is enrolled once, however often it asks', async () => {
     await settled(node.membership.expect('n4'));
     const first = await settled(node.membership.admit(newcomer, false));
     expect(await settled(node.membership.admit(newcomer, false))).toEqual(first);
     expect(names()).toEqual(['n1=1', 'n4=2']);
   });
 
-  test('gets the place that an earlier leader has given it, when it asks the next one without having heard', async () => {
+  test('gets the enrollment of an earlier leader if that reply was lost', async () => {
     await settled(node.membership.expect('n4'));
     const first = await settled(node.membership.admit(newcomer, false));
     const entries = node.log.lastIndex();
@@ -144,7 +144,7 @@ describe('a node that asks for a place', () => {
   });
 });
 
-describe('taking a node out', () => {
+describe('removing a node', () => {
   test('drops it from the list and the configuration', async () => {
     await settled(node.membership.expect('n4'));
     await settled(node.membership.admit(newcomer, false));
@@ -153,24 +153,24 @@ describe('taking a node out', () => {
     expect(node.confState.learners).toEqual([]);
   });
 
-  test('takes back an expectation', async () => {
+  test('cancels an expected node', async () => {
     await settled(node.membership.expect('n4'));
     await settled(node.membership.remove('n4'));
     expect(node.members.expected).toEqual([]);
   });
 
-  test('says so when there is no such node', async () => {
+  test('reports an unknown node', async () => {
     expect(await settled(node.membership.remove('n9'))).toMatchObject({ code: 'NOT_A_MEMBER' });
   });
 
-  test('never takes out the last voter', async () => {
+  test('never removes the last voter', async () => {
     expect(await settled(node.membership.remove('n1'))).toMatchObject({ code: 'INVALID_ARGUMENT' });
     expect(names()).toEqual(['n1=1']);
   });
 });
 
 describe('expecting a node', () => {
-  test('is done at once when it is expected already', async () => {
+  test('succeeds immediately if it is already expected', async () => {
     await settled(node.membership.expect('n4'));
     const entries = node.log.lastIndex();
     await settled(node.membership.expect('n4'));
@@ -188,7 +188,7 @@ describe('expecting a node', () => {
   });
 });
 
-test('an address that a member tells is written down, once', async () => {
+test('an address that a member announces is logged once', async () => {
   node.membership.onPeerIdentity(
     nodeIdentity('n1', { raftId: 1, clientAddress: '10.0.0.1:7101', controlAddress: '127.0.0.1:7201' }),
   );
@@ -203,7 +203,7 @@ test('an address that a member tells is written down, once', async () => {
   expect(node.log.lastIndex()).toBe(entries);
 });
 
-test('addresses that several members tell are written down together', async () => {
+test('addresses that several members announce are logged together', async () => {
   await settled(node.membership.expect('n4'));
   await settled(node.membership.admit(newcomer, false));
   const told = { clientAddress: '10.0.0.1:7101', dataAddress: '10.0.0.1:7301' };
@@ -215,14 +215,14 @@ test('addresses that several members tell are written down together', async () =
   expect(node.members.list).toMatchObject([told, told]);
 });
 
-test('a change that is not in force when leadership is lost is unknown', async () => {
+test('a change that is uncommitted when leadership is lost has an unknown outcome', async () => {
   node.appliesAtOnce = false;
   const change = node.membership.expect('n4');
   node.membership.onLeadershipLost();
   expect(await settled(change)).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
 });
 
-test('a copy of a node that is up is not listened to, and a node that has moved is', () => {
+test('a copy of a running node is rejected, and a node that has moved is accepted', () => {
   const original = nodeIdentity('n2', { raftId: 2, clusterId: CLUSTER });
   node.membership.onPeerIdentity(original);
   node.connected.set(2, original.controlAddress);
@@ -232,7 +232,7 @@ test('a copy of a node that is up is not listened to, and a node that has moved 
   expect(() => node.membership.onPeerIdentity(elsewhere)).not.toThrow();
 });
 
-test('a node that has moved is listened to also by who is connected with it there already', () => {
+test('a node that has moved is also accepted by a peer that is already connected to its new address', () => {
   node.membership.onPeerIdentity(nodeIdentity('n2', { raftId: 2, clusterId: CLUSTER }));
   const controlAddress = '10.0.0.9:7201';
   node.connected.set(2, controlAddress);
@@ -240,7 +240,7 @@ test('a node that has moved is listened to also by who is connected with it ther
   expect(() => node.membership.onPeerIdentity(moved)).not.toThrow();
 });
 
-test('nothing is proposed behind a founding that is not committed', async () => {
+test('nothing is proposed after an uncommitted founding', async () => {
   const unfounded = new LoneLeader();
   await unfounded.elect();
   const entries = unfounded.log.lastIndex();

@@ -63,7 +63,7 @@ function hearAll(count = 5, mostPlaces = 10): void {
   }
 }
 
-test('a node that is not up is removed at once', async () => {
+test('a node that is down is removed immediately', async () => {
   await scheduler.advance(TIMINGS.heartbeatTimeoutMs);
   const removal = office.drain(nodeId, remove);
   await scheduler.settle();
@@ -72,7 +72,7 @@ test('a node that is not up is removed at once', async () => {
   await removal;
 });
 
-test('one that is up is kept out of its groups from then on, and removed when it has left them or gone', async () => {
+test('a running node is drained, and removed when it has left its groups or exited', async () => {
   hearAll();
   const removal = office.drain(nodeId, remove);
   await scheduler.settle();
@@ -86,7 +86,7 @@ test('one that is up is kept out of its groups from then on, and removed when it
   expect(isKeptOut()).toBe(false);
 });
 
-test('who asks for a removal that is under way waits for it, and the node is kept out until that has settled', async () => {
+test('a second request waits for a removal in progress, which keeps the node out of its groups', async () => {
   await scheduler.advance(TIMINGS.heartbeatTimeoutMs);
   const both = [office.drain(nodeId, remove), office.drain(nodeId, remove)];
   await scheduler.settle();
@@ -96,7 +96,7 @@ test('who asks for a removal that is under way waits for it, and the node is kep
   expect(isKeptOut()).toBe(false);
 });
 
-test('after a removal that failed another one begins anew', async () => {
+test('a failed removal can be started again', async () => {
   await scheduler.advance(TIMINGS.heartbeatTimeoutMs);
   const failed = office.drain(nodeId, remove);
   await scheduler.settle();
@@ -110,7 +110,7 @@ test('after a removal that failed another one begins anew', async () => {
   expect(removals).toHaveLength(2);
 });
 
-test('ten seconds are enough, and a node that is needed stays', async () => {
+test('a removal times out after ten seconds, and a node that is needed stays', async () => {
   const removal = office.drain(nodeId, remove).catch((error: unknown) => error);
   for (let seconds = 0; seconds < 10; seconds += 0.1) {
     hearAll();
@@ -121,14 +121,14 @@ test('ten seconds are enough, and a node that is needed stays', async () => {
   expect([removals.length, isKeptOut()]).toEqual([0, false]);
 });
 
-test('the end of leading is told', async () => {
+test('a loss of leadership is reported', async () => {
   hearAll();
   const removal = office.drain(nodeId, remove).catch((error: unknown) => error);
   office.stop();
   expect(await removal).toMatchObject({ code: 'NO_LEADER' });
 });
 
-describe('where others have room', () => {
+describe('when other nodes have capacity', () => {
   const isEmptied = (): boolean => monitor.observations(scheduler.nowMs()).emptying.has(nodeId);
 
   beforeEach(() => {
@@ -136,7 +136,7 @@ describe('where others have room', () => {
     hearAll(6);
   });
 
-  test('the places of a node move first, and it is in its groups until then', async () => {
+  test('the node stays in its groups until its positions have moved', async () => {
     const removal = office.drain(nodeId, remove);
     await scheduler.settle();
     expect([removals.length, isEmptied(), isKeptOut()]).toEqual([0, true, false]);
@@ -148,7 +148,7 @@ describe('where others have room', () => {
     expect([isEmptied(), isKeptOut()]).toEqual([false, false]);
   });
 
-  test('but not enough of it, the removal is refused with both numbers', async () => {
+  test('a removal that exceeds it is refused with both numbers', async () => {
     open({ ...deps, clusterVersion: () => 2, members: () => nodes(6) });
     hearAll(6, 3);
     await expect(office.drain(nodeId, remove)).rejects.toThrow(
@@ -157,7 +157,7 @@ describe('where others have room', () => {
     expect([removals.length, isEmptied()]).toEqual([0, false]);
   });
 
-  test('it waits for a place that moves between others, whose turn was before', async () => {
+  test('a removal waits for an earlier move between other nodes', async () => {
     // Of n1 to n5 all have a place in each group: while n6 takes one of n1, nothing else can move.
     map = applyAll(MAP, [{ type: 'begin-move', group: 0, epoch: 1, position: 0, member: life(6) }]);
     office.drain(nodeId, remove).catch(() => undefined);
@@ -169,7 +169,7 @@ describe('where others have room', () => {
     expect(isKeptOut()).toBe(false);
   });
 
-  test('it leaves them as they are when nothing moves for three seconds', async () => {
+  test('the node leaves its groups if nothing moves for three seconds', async () => {
     office.drain(nodeId, remove).catch(() => undefined);
     for (let tenths = 0; tenths < 29; tenths++) {
       await scheduler.advance(100);

@@ -39,23 +39,23 @@ beforeEach(() => {
 describe('while a cluster is founded', () => {
   const self = nodeIdentity('n2', { raftId: 2 });
 
-  test('newcomers and founders are listened to', () => {
+  test('joining nodes and founders are accepted', () => {
     expect(() => gate.admit(self, nodeIdentity('n1'))).not.toThrow();
     expect(() => gate.admit(self, nodeIdentity('n1', { raftId: 1 }))).not.toThrow();
   });
 
-  test('a founder that comes back empty is turned away: it may have voted', () => {
+  test('a founder that returns empty is rejected, because it may have voted', () => {
     gate.admit(self, nodeIdentity('n1', { raftId: 1 }));
     expect(() => gate.admit(self, nodeIdentity('n1', { incarnation: 8 }))).toThrow(/has since lost its disk;/);
   });
 
-  test('a founder that comes back with its disk goes on', () => {
+  test('a founder that returns with its disk is accepted', () => {
     gate.admit(self, nodeIdentity('n1', { raftId: 1 }));
     expect(() => gate.admit(self, nodeIdentity('n1', { raftId: 1, incarnation: 8 }))).not.toThrow();
   });
 });
 
-test('a founder without a cluster listens to members of one only if it has found them by itself', () => {
+test('a founder without a cluster accepts members of one only if it has contacted them itself', () => {
   const self = nodeIdentity('n3', { raftId: 3 });
   const stranger = nodeIdentity('n1', { raftId: 1, clusterId: CLUSTER });
   expect(() => gate.admit(self, stranger)).toThrow(/n1 of cluster \w+ is not one of its initial members/);
@@ -66,7 +66,7 @@ test('a founder without a cluster listens to members of one only if it has found
   );
 });
 
-test('a member of another cluster that has called does not keep the founder of its name away', () => {
+test("a connection from another cluster's member does not block the founder with the same id", () => {
   const self = nodeIdentity('n3');
   expect(() => gate.admit(self, nodeIdentity('n1', { raftId: 1, clusterId: CLUSTER }))).not.toThrow();
   expect(() => gate.admit(self, nodeIdentity('n1', { incarnation: 8 }))).not.toThrow();
@@ -78,7 +78,7 @@ test('once there is a cluster, a founder that comes back empty may ask to join',
   expect(() => gate.admit(self, nodeIdentity('n1', { incarnation: 8 }))).not.toThrow();
 });
 
-test('a speaker of another cluster, mode or protocol is told why it is not listened to', () => {
+test('a peer of another cluster, mode or protocol learns why it is rejected', () => {
   const self = nodeIdentity('n2', { raftId: 2, clusterId: CLUSTER });
   const other = CLUSTER.replaceAll('0', 'f');
   expect(() => gate.admit(self, nodeIdentity('n1', { raftId: 1, clusterId: other }))).toThrow(/belongs to cluster/);

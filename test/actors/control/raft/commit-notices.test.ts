@@ -26,14 +26,14 @@ beforeEach(() => {
   notices = new CommitNotices(scheduler, (messages) => late.push(...messages));
 });
 
-test('an Append with entries takes the place of one that only tells the commit index', async () => {
+test('an append with entries replaces one that has only the commit index', async () => {
   expect(notices.take([append(2, 7), append(3, 7)])).toEqual([]);
   expect(notices.take([append(2, 7, [entry])])).toEqual([append(2, 7, [entry])]);
   await scheduler.advance(LONG_MS);
   expect(late).toEqual([append(3, 7)]);
 });
 
-test('without one the newest news leaves by itself, a few milliseconds later', async () => {
+test('otherwise the newest commit index is sent after a few milliseconds', async () => {
   notices.take([append(2, 7)]);
   notices.take([append(2, 8)]);
   await scheduler.advance(LONG_MS);
@@ -43,7 +43,7 @@ test('without one the newest news leaves by itself, a few milliseconds later', a
   expect(late).toEqual([append(2, 8), append(2, 9)]);
 });
 
-test('anything else to the same peer comes behind what was held for it', () => {
+test('any other message to the peer follows the deferred one', () => {
   notices.take([append(2, 7), append(3, 7)]);
   expect(notices.take([heartbeat(2)])).toEqual([append(2, 7), heartbeat(2)]);
   expect(notices.take([heartbeat(2)])).toEqual([heartbeat(2)]);

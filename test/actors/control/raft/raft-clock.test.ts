@@ -27,7 +27,7 @@ beforeEach(() => {
   });
 });
 
-test('ticks that only count pass together, four at most', async () => {
+test('up to four ticks without effects are batched', async () => {
   due = 6;
   clock.start();
   await scheduler.advance(350);
@@ -38,7 +38,7 @@ test('ticks that only count pass together, four at most', async () => {
   ]);
 });
 
-test('before a message is handled the time until then has passed, and what is due is left to the timer', async () => {
+test('elapsed ticks are counted before a message, and due work is left to the timer', async () => {
   due = 4;
   clock.start();
   await scheduler.advance(120);
@@ -52,7 +52,7 @@ test('before a message is handled the time until then has passed, and what is du
   expect(passed.at(-1)).toEqual({ atMs: 200, count: 1 });
 });
 
-test('a new role looks anew at what is due', async () => {
+test('a new role reschedules the timer', async () => {
   due = 4;
   clock.start();
   [isLeader, due] = [true, 2];
@@ -76,7 +76,7 @@ test.each([
   expect(passed.at(-1)).toEqual({ atMs: 1_050, count: 1 });
 });
 
-test('stopped, it counts nothing', async () => {
+test('a stopped clock counts no ticks', async () => {
   due = 1;
   clock.start();
   clock.stop();

@@ -42,7 +42,7 @@ function acknowledge(from: number, index: number): void {
 const sentTo = (index: number, followers = [2, 3]): number[] =>
   spares.take(followers.map((to) => append(to, index))).map(({ to }) => to);
 
-test('who answers first gets everything at once, the other one gets it together, and then both are asked again', async () => {
+test('the fastest follower gets entries immediately and the other in batches, until both are probed again', async () => {
   expect(sentTo(1)).toEqual([2, 3]);
   acknowledge(3, 1);
   acknowledge(2, 1);
@@ -54,7 +54,7 @@ test('who answers first gets everything at once, the other one gets it together,
   expect(sentTo(4)).toEqual([2, 3]);
 });
 
-test('of five nodes two followers are needed, and learners count for nothing', () => {
+test('five nodes need two followers, and learners do not count', () => {
   begin([1, 2, 3, 4, 5]);
   acknowledge(6, 1);
   acknowledge(2, 1);
@@ -63,7 +63,7 @@ test('of five nodes two followers are needed, and learners count for nothing', (
   expect(sentTo(3, [2, 3, 4, 5, 6])).toEqual([2, 5, 6]);
 });
 
-test('questions of reads are spared alike, but not the heartbeats of an idle cluster', async () => {
+test('read confirmations are batched alike, but not the heartbeats of an idle cluster', async () => {
   spares.onHeard({ type: 'heartbeat-response', to: 1, from: 2, term, readCounter: 0 });
   expect(spares.take([question(2, 1), question(3, 1)])).toHaveLength(2);
   spares.onHeard({ type: 'heartbeat-response', to: 1, from: 2, term, readCounter: 1 });
@@ -77,13 +77,13 @@ test.each<[string, PeerMessage]>([
   ['a large entry', append(3, 3, 3, 70_000)],
   ['an entry that is sent again', append(3, 2)],
   ['an entry of another term', { ...append(3, 3), term: 3 }],
-])('%s leaves at once, behind what was held', (_, message) => {
+])('%s is sent immediately, after the deferred messages', (_, message) => {
   acknowledge(2, 1);
   sentTo(2);
   expect(spares.take([message])).toEqual([append(3, 2), message]);
 });
 
-test('whoever answers when, each follower is sent every entry once and in order', async () => {
+test('each follower gets every entry once and in order, whenever the responses arrive', async () => {
   const steps = fc.array(fc.constantFrom<'entry' | 'time' | number>('entry', 'time', 2, 3), { maxLength: 40 });
   await fc.assert(
     fc.asyncProperty(steps, async (all) => {

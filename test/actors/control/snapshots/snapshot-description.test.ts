@@ -28,7 +28,7 @@ test('without users a description has the form that 0.1.0 reads and has written'
   expect(decodeDescription(bytes)).toEqual({ ...description, users: NO_USERS });
 });
 
-test('dictionaries are in a form of their own, from the first one on', () => {
+test('dictionaries select a format of their own', () => {
   const dictionaries = { list: [{ number: 2, bytes: Uint8Array.of(1, 2, 3) }], open: 2, next: 3 };
   const bytes = encodeDescription({ ...description, dictionaries });
   expect(bytes[0]).toBe(4);
@@ -46,7 +46,7 @@ test('a description from before there were maps reads as one with an empty map',
   expect(decodeDescription(before)).toEqual({ ...description, map: EMPTY_MAP, users: NO_USERS });
 });
 
-test('every cut of a description is refused', () => {
+test('every truncation of a description is refused', () => {
   const bytes = encodeDescription(description);
   for (let length = 0; length < bytes.length; length++) {
     expect(() => decodeDescription(bytes.subarray(0, length)), `cut at ${length}`).toThrow(MalformedBytes);

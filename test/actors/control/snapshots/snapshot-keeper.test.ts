@@ -74,13 +74,13 @@ test('a large state is cut less often: twice its size has to be logged first', a
   expect(commit(81, 110)).toBe(true);
 });
 
-test('nothing is forgotten before the file of the snapshot is durable', () => {
+test('the log is not compacted before the snapshot file is durable', () => {
   commit(1, 20);
   expect(snapshotIndex()).toBe(0);
   expect(log.firstIndex()).toBe(1);
 });
 
-test('a durable cut is named in the log, and all but the kept entries behind it are forgotten', async () => {
+test('a durable snapshot is recorded in the log, which is compacted up to the retained entries', async () => {
   commit(1, 20);
   const file = await cut(15);
   keeper.onWritten({ index: 15, term: 1, file });
@@ -108,7 +108,7 @@ test('the configuration of a snapshot is that of its index, whatever has changed
   expect(later.metadata.confState.voters).toEqual([1, 2, 3]);
 });
 
-test('a cut that comes behind a received snapshot is dropped', async () => {
+test('a local snapshot that is older than a received one is dropped', async () => {
   commit(1, 20);
   const received = await cut(40);
   log.append({
@@ -131,7 +131,7 @@ test('a cut that comes behind a received snapshot is dropped', async () => {
   expect([...files.finished.keys()]).toEqual([received.name]);
 });
 
-test('older files are removed once the newer one is named', async () => {
+test('older files are removed once the newer one is recorded', async () => {
   commit(1, 40);
   keeper.onWritten({ index: 15, term: 1, file: await cut(15) });
   const newer = await cut(30);
@@ -139,7 +139,7 @@ test('older files are removed once the newer one is named', async () => {
   expect([...files.finished.keys()]).toEqual([newer.name]);
 });
 
-test('a later file, which may be about to be named, is left alone', async () => {
+test('a later file, which may be about to be recorded, is kept', async () => {
   commit(1, 40);
   const later = await cut(30);
   const named = await cut(15);
@@ -175,7 +175,7 @@ test('of two snapshots to restore, the file of the first is kept until the data 
   expect([...files.finished.keys()]).toEqual([newest.name]);
 });
 
-test('after a cut that could not be written, the next one is due when the log has grown again', () => {
+test('after a failed snapshot, the next one is due when the log has grown again', () => {
   commit(1, 10);
   keeper.onNotWritten();
   expect(commit(11, 15)).toBe(false);

@@ -40,7 +40,7 @@ const files: SnapshotFiles = {
   },
 };
 
-test.each([true, false])('tells how far a snapshot is until it has been sent, or not (%s)', async (arrives) => {
+test.each([true, false])('reports the progress of a snapshot until its transfer ends (%s)', async (arrives) => {
   let nowMs = 0;
   const seen: unknown[] = [];
   const sent: unknown[] = [];

@@ -68,7 +68,7 @@ describe('with always', () => {
     expect(await valueOf(cluster)).toBe('kept');
   });
 
-  test('the journal stays about as long as what a node holds, and images and journal have the last of all', async () => {
+  test('the journal stays about as large as the data, and with the images it has the latest values', async () => {
     const cluster = await clusterWith('always');
     Object.assign(cluster.diskRules, { fileBytes: 200_000, minJournalBytes: 400_000 });
     for (const letter of 'abcdefghijkl') await fill(cluster, letter);
@@ -80,7 +80,7 @@ describe('with always', () => {
     for (const key of KEYS.slice(0, 40)) expect(await valueOf(cluster, key)).toBe('l'.repeat(3_000));
   });
 
-  test('the journal keeps its files until the image that takes their place has its name', async () => {
+  test('the journal keeps its files until the image that replaces them is recorded', async () => {
     const cluster = await clusterWith('always');
     Object.assign(cluster.diskRules, { fileBytes: 200_000, minJournalBytes: 400_000 });
     await fill(cluster, 'a');
@@ -95,7 +95,7 @@ describe('with always', () => {
     expect(await valueOf(cluster)).toBe('l'.repeat(3_000));
   });
 
-  test('a process that goes through old maps gives nothing up for lives that the journal has forgotten', async () => {
+  test('a process that replays old maps drops nothing for incarnations that the journal has forgotten', async () => {
     const cluster = await clusterWith('always');
     cluster.diskRules.fileBytes = 1;
     await cutPower(cluster, 'resume');
@@ -111,7 +111,7 @@ describe('with always', () => {
     expect(side.notServing).toContain('is waiting for the other nodes');
   });
 
-  test('a node whose disk is full refuses writes, answers reads, asks to leave, and goes on when there is room', async () => {
+  test('a node with a full disk refuses writes, serves reads, asks to leave, and resumes when space is free', async () => {
     const cluster = await clusterWith('always');
     const { disk, reports, side } = cluster.node(1);
     await cluster.execute(1, write('old', KEYS[1]));
@@ -128,7 +128,7 @@ describe('with always', () => {
   });
 
   test.each([1, 4])(
-    'n%i ends, and disowns its disk, when that has lost what others know to be committed',
+    'n%i exits and disowns its disk if that has lost committed entries',
     async (number) => {
       const cluster = await clusterWith('always');
       const folders: ValueFiles[] = [];
@@ -146,7 +146,7 @@ describe('with always', () => {
   );
 
   test.each(['a wrong byte', 'a missing file', 'a file that is cut off'])(
-    'a journal with %s names no life',
+    'a journal with %s names no incarnation',
     async (harm) => {
       const cluster = await clusterWith('always');
       cluster.diskRules.fileBytes = 4_000;
@@ -185,7 +185,7 @@ describe('with everysec', () => {
     expect(await cluster.execute(1, { type: 'get', key: KEY })).toMatchObject({ value: null });
   });
 
-  test('an image takes the place of the old one only when all members have flushed as far', async () => {
+  test('an image replaces the old one only when all members have flushed up to it', async () => {
     const cluster = await clusterWith('everysec');
     const { diskRules } = cluster;
     Object.assign(diskRules, { secondMs: 60_000, frameBytes: Infinity, fileBytes: 1_000 });
@@ -198,7 +198,7 @@ describe('with everysec', () => {
     expect(cluster.node(4).values.images.size).toBe(1);
   });
 
-  test('a node whose disk is full goes on from memory, says so, and begins anew when there is room', async () => {
+  test('a node with a full disk serves from memory, reports that, and restarts its journal when space is free', async () => {
     const cluster = await clusterWith('everysec');
     const { disk, side, values } = cluster.node(4);
     disk.isFull = true;
@@ -212,7 +212,7 @@ describe('with everysec', () => {
   });
 });
 
-test('the setting is changed under load: to always, which saves what is there, and back, which leaves nothing', async () => {
+test('changing the setting to always under load saves the data, and changing it back deletes the files', async () => {
   const cluster = await clusterWith('stop');
   const unsaved = (): (number | undefined)[] => cluster.nodes.map(({ side }) => side.checkpoints?.unsavedGroups);
   await fill(cluster, 'a');
@@ -271,7 +271,7 @@ describe.each(['always', 'everysec'] as const)('a start with %s after a shutdown
 });
 
 describe('a disk that hangs', () => {
-  test('makes its node say why and ask to leave before a link can time out, and holds writes back for the next primary', async () => {
+  test('makes its node report it and ask to leave before a link times out, and holds writes for the next primary', async () => {
     const cluster = await clusterWith('always');
     const { disk, reports, side } = cluster.node(1);
     disk.isHung = true;
@@ -296,7 +296,7 @@ describe('a disk that hangs', () => {
     expect(reports.slice(since).filter(({ leaving }) => !leaving)).toEqual([]);
   });
 
-  test('is given longer with everysec, which answers from memory meanwhile', async () => {
+  test('has a longer timeout with everysec, which serves from memory meanwhile', async () => {
     const cluster = await clusterWith('everysec');
     const { disk, reports } = cluster.node(4);
     disk.isHung = true;
@@ -317,7 +317,7 @@ test('the space that journal files take in advance counts towards the bound of t
   expect(cluster.node(1).values.journal.size).toBeLessThanOrEqual(4);
 });
 
-test('a node that hands over keeps its state for its image, and nothing is committed until it is forgotten', async () => {
+test('a node that hands over keeps its state for its image, and nothing is committed until the map forgets it', async () => {
   const cluster = await clusterWith('stop');
   await cluster.execute(1, write('old'));
   const member = cluster.node(5).self;

@@ -35,10 +35,10 @@ async function pauseMs(partitions: number, lateMs: number): Promise<number> {
   return second - first - flushMs;
 }
 
-test('a flush follows the last at once for one who writes alone, and on a machine that keeps up', async () => {
+test('flushes follow each other immediately for a single writer, and on a machine that keeps up', async () => {
   expect([await pauseMs(1, 2), await pauseMs(5, 0)]).toEqual([0, 0]);
 });
 
-test('where many write and the machine is behind, it waits a millisecond for more', async () => {
+test('with many writers on an overloaded machine, a flush waits a millisecond for more', async () => {
   expect([await pauseMs(5, 1), await pauseMs(5, 20)]).toEqual([1, 1]);
 });

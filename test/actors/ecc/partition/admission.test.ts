@@ -38,11 +38,11 @@ const admit = (write: KeyWrite, nowMs: number, timeoutMs = 5_000): unknown => {
   return verdict === 'now' ? 'now' : 'wait';
 };
 
-test('everything is let through where nobody has a cap', () => {
+test('every write is admitted if no node has a limit', () => {
   expect(admit(SET, 0)).toBe('now');
 });
 
-test('without room a write waits as long as some may come, and no longer than its patience', () => {
+test('without free memory a write waits while some may be freed, up to its maximum wait', () => {
   primary.memory.allowanceBytes = 0;
   primary.memory.pressure = 'relieving';
   primary.memory.heardAtMs = 100;
@@ -51,7 +51,7 @@ test('without room a write waits as long as some may come, and no longer than it
   expect(admit(SET, LONG_MS)).toBe('STORE_FULL');
 });
 
-test('a write that has little time is refused before that is over, and not left to its deadline', () => {
+test('a write with a short timeout is refused before its deadline', () => {
   primary.memory.allowanceBytes = 0;
   primary.memory.pressure = 'relieving';
   primary.memory.heardAtMs = 0;
@@ -59,7 +59,7 @@ test('a write that has little time is refused before that is over, and not left 
   expect(admit(SET, 800, 1_000)).toBe('STORE_FULL');
 });
 
-test('full is who has said so a moment ago', () => {
+test('a member counts as full only by a recent report', () => {
   primary.memory.allowanceBytes = 0;
   primary.memory.pressure = 'full';
   primary.memory.heardAtMs = 0;
@@ -68,7 +68,7 @@ test('full is who has said so a moment ago', () => {
   expect(admit(SET, 200)).toBe('STORE_FULL');
 });
 
-test('where memory was being made free a moment ago, a write waits a little though a member is full now', () => {
+test('a write waits briefly for a full member if memory was being freed just before', () => {
   const write = (sinceMs: number, nowMs: number): unknown => {
     primary.memory.heardAtMs = nowMs;
     const verdict = admission.admit(SET, 0, sinceMs, 5_000, nowMs);
@@ -83,13 +83,13 @@ test('where memory was being made free a moment ago, a write waits a little thou
   expect(write(1_600, 1_600)).toBe('STORE_FULL');
 });
 
-test('a member that has told nothing yet is not full: the write waits, however long', () => {
+test('a member that has not reported yet is not full, so the write waits', () => {
   primary.memory.allowanceBytes = 0;
   primary.memory.heardAtMs = -Infinity;
   expect(admit(SET, LONG_MS)).toBe('wait');
 });
 
-test('what makes the data no larger is let through under any pressure', () => {
+test('a write that does not grow the data is admitted under any pressure', () => {
   primary.memory.allowanceBytes = 5_000;
   primary.memory.pressure = 'full';
   expect(admit(DELETE, LONG_MS)).toBe('now');
@@ -113,12 +113,12 @@ test('time spent waiting for something else does not count as waiting for a gran
   expect(admission.admit(consumer, 0, 0, 5_000, 1_500, 1_000)).toMatchObject({ code: 'STORE_FULL' });
 });
 
-test('a write that the cap could never hold is refused at once', () => {
+test('a write that can never fit under the limit is refused immediately', () => {
   primary.memory.allowanceBytes = 0;
   expect(admit({ ...SET, value: new Uint8Array(2 * LARGEST_BYTES) }, 0)).toBe('STORE_FULL');
 });
 
-test('a refusal names only ways out that there are', () => {
+test('a refusal names only remedies that apply', () => {
   const refusal = (write: KeyWrite): string => {
     const verdict = admission.admit(write, 0, 0, 5_000, LONG_MS);
     return verdict instanceof DcacheError ? verdict.message : 'no refusal';

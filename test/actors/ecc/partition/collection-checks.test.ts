@@ -28,7 +28,7 @@ beforeEach(() => {
   for (let from = 0; from < FIELDS; from += 200) add(from, 200);
 });
 
-test('others have their turns before it is answered, and it has what they have written', async () => {
+test('other requests run before it is answered, and it sees their writes', async () => {
   const read = served.execute(ALL);
   expect(read.outcome).toBeUndefined();
   add(FIELDS, 200);
@@ -36,14 +36,14 @@ test('others have their turns before it is answered, and it has what they have w
   expect(countIn(read)).toBe(FIELDS + 200);
 });
 
-test('a collection that ends meanwhile is not there', async () => {
+test('a collection that is deleted meanwhile is missing', async () => {
   const read = served.execute(ALL);
   served.committed({ type: 'delete', key: KEY, condition: ALWAYS });
   await served.scheduler.advance(1);
   expect(countIn(read)).toBe(0);
 });
 
-test('a bit that has flipped is found: its segment is rebuilt first', async () => {
+test('a flipped bit is detected, and its segment is rebuilt first', async () => {
   const { partition } = served.primary.store;
   partition.checksBytes = true;
   const sealed = [...partition.table.all()].filter(({ state }) => state === 'sealed');
@@ -58,7 +58,7 @@ test('a bit that has flipped is found: its segment is rebuilt first', async () =
   expect(served.rebuilds.map(({ numbers }) => numbers)).toEqual([[damaged?.number]]);
 });
 
-test('a part that is lost after it was checked ends the collection', async () => {
+test('a part that is lost after its check deletes the collection', async () => {
   const { store } = served.primary;
   const read = served.execute(ALL);
   const lost = [...store.partition.table.all()].filter(({ state }) => state === 'sealed').map(({ number }) => number);

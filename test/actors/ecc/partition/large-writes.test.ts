@@ -42,7 +42,7 @@ test('they take several entries, and are answered as in one', async () => {
   expect(value() === `vvvvvnew${LARGE.slice(8)}end`).toBe(true);
 });
 
-test('what others write to the key meanwhile is there as well', async () => {
+test('concurrent writes to the key are kept', async () => {
   const append = served.execute(APPEND);
   served.execute(set('small'));
   await written(append);
@@ -66,7 +66,7 @@ test('an append does not starve beside a client that changes the value in every 
   expect(value() === `vvvvvnew${LARGE.slice(8)}end`).toBe(true);
 });
 
-test('the part lies where it was asked for, over the ends of pieces and of the value', async () => {
+test('the range is written at its offset, across piece boundaries and the end of the value', async () => {
   const { valuePieceBytes: piece } = LIMITS;
   const changes = [
     { offset: piece - 10, length: 20 },

@@ -25,7 +25,7 @@ test.each<[KvRequest, string]>([
   [set('new', { returnOld: true }), 'old'],
   [{ type: 'delete', key: KEY, condition: ALWAYS, returnOld: true }, 'old'],
   [{ type: 'expire', key: KEY, lifetime: FOREVER, returnValue: true }, 'value'],
-])('%# is decided when the value has been copied in the turns before, and answers with it', async (request, field) => {
+])('%# is decided after earlier iterations have copied the value, and returns it', async (request, field) => {
   const before = served.primary.lastIndex;
   const write = served.execute(request);
   expect([write.outcome, served.primary.lastIndex]).toEqual([undefined, before]);
@@ -33,7 +33,7 @@ test.each<[KvRequest, string]>([
   expect(Buffer.compare(told, LARGE)).toBe(0);
 });
 
-test('a value that is replaced meanwhile is not answered with', async () => {
+test('a value that is replaced meanwhile is not returned', async () => {
   const write = served.execute(set('third', { returnOld: true }));
   served.committed(set('second'));
   expect(await outcomeOf(write)).toMatchObject({ old: bytes('second') });
@@ -49,7 +49,7 @@ test.each([
   expect(Buffer.compare(told, LARGE.subarray(first, last + 1))).toBe(0);
 });
 
-test('it is no number', () => {
+test('it is not a number', () => {
   expect(served.execute({ type: 'increment', key: KEY, delta: 1n }).outcome).toMatchObject({
     code: 'INVALID_ARGUMENT',
   });

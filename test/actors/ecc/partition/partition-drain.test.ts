@@ -12,7 +12,7 @@ beforeEach(() => {
 });
 
 describe('before a planned hand-over', () => {
-  test('what would change something waits, and reads are answered', () => {
+  test('writes wait, and reads are answered', () => {
     served.committed(set('1'));
     served.service.drain();
     const write = served.execute(set('2'));
@@ -44,7 +44,7 @@ describe('before a planned hand-over', () => {
     expect(served.givenBack).toEqual([read.pending]);
   });
 
-  test('a flush that has begun goes on to its end, one that has not waits', async () => {
+  test('a flush that has begun completes, and one that has not waits', async () => {
     served.committed(set('1'));
     for (let i = 0; i < 600; i++) served.committed(set('x', { key: bytes(`k${i}`) }));
     const first = served.execute({ type: 'flush' });
@@ -58,7 +58,7 @@ describe('before a planned hand-over', () => {
     expect(served.service.isDrained).toBe(true);
   });
 
-  test('what has waited is decided here when it comes to nothing, and elsewhere when it does not', () => {
+  test('waiting requests run here if the handover is cancelled, and elsewhere otherwise', () => {
     served.service.drain();
     const write = served.execute(set('1'));
     served.service.resume();

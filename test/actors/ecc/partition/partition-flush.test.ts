@@ -17,7 +17,7 @@ beforeEach(() => {
   served.commit();
 });
 
-test('all keys are gone at once, by one entry, and the answer waits for it', () => {
+test('one entry deletes all keys, and the reply waits for it', () => {
   const { primary } = served;
   const before = primary.lastIndex;
   const flush = served.execute({ type: 'flush' });
@@ -34,7 +34,7 @@ test('all keys are gone at once, by one entry, and the answer waits for it', () 
   expect(page.outcome).toMatchObject({ entries: [] });
 });
 
-test('what is written afterwards stays while the rest is cleared away, and is counted', () => {
+test('later writes survive the background deletion, and are counted', () => {
   const { primary, service } = served;
   served.committed({ type: 'flush' });
   for (let i = 0; i < 10; i++) served.committed(set('2', { key: key(i) }));
@@ -47,7 +47,7 @@ test('what is written afterwards stays while the rest is cleared away, and is co
   }
 });
 
-test('of one database leaves the others, which are still counted by whoever leads next', async () => {
+test('of one database keeps the others, which the next primary still counts', async () => {
   for (let i = 0; i < 400; i++) served.execute(set('1', { key: keyIn(9, key(i)) }));
   served.commit();
   const { primary } = served;
@@ -101,7 +101,7 @@ describe('where other members do not know that entry, a flush', () => {
     expect(flush.outcome).toEqual({ type: 'flush', removed: 1_200 });
   });
 
-  test('that is under way when the primaryship ends has an unknown outcome', async () => {
+  test('that is in progress when the primary is deposed has an unknown outcome', async () => {
     const flush = served.execute({ type: 'flush' });
     served.service.end();
     await served.scheduler.settle();

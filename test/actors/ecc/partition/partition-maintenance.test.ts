@@ -11,7 +11,7 @@ beforeEach(() => {
   served = new ServedPartition();
 });
 
-test('values that are over are removed without anybody asking', () => {
+test('expired values are removed without any request', () => {
   served.committed(set('1', { lifetime: { type: 'ttl', ttlMs: 10 } }));
   served.service.upkeep.step();
   expect(served.primary.lastIndex).toBe(1);
@@ -21,7 +21,7 @@ test('values that are over are removed without anybody asking', () => {
   expect(served.primary.store.values.keyCount).toBe(0);
 });
 
-test('segments that cleaning wants, and whose bytes are elsewhere, are rebuilt for it, one after the other', async () => {
+test('remote segments that cleaning needs are rebuilt one at a time', async () => {
   const plain = { lifetime: FOREVER, condition: ALWAYS, returnOld: false };
   const text = new TextEncoder();
   const { partition } = served.primary.store;
@@ -58,7 +58,7 @@ test('segments that cleaning wants, and whose bytes are elsewhere, are rebuilt f
   expect(table.liveBytes / table.writtenBytes).toBeGreaterThan(0.85);
 });
 
-test('an old dictionary is needed until all is committed that stood in the log when nothing was packed with it (I21)', () => {
+test('an old dictionary is needed until the log is committed up to where its last value was recompressed (I21)', () => {
   const { packer, primary, service } = served;
   const [one, two] = [1, 2].map((number) => ({
     number,
@@ -77,7 +77,7 @@ test('an old dictionary is needed until all is committed that stood in the log w
   expect(service.upkeep.packedFrom).toBe(2);
 });
 
-test('what transactions leave to be cleaned is done in steps, and not by the next plain write', () => {
+test('the dead bytes of transactions are cleaned in steps, and not by the next plain write', () => {
   const { store } = served.primary;
   const { table } = store.partition;
   // As a real primary has it during each of them.

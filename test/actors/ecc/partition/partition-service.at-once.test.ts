@@ -165,7 +165,7 @@ const step = fc.oneof(
   { weight: 4, arbitrary: fc.nat(40) },
 );
 
-test('a set at once makes a miss void that was noted before (I14)', () => {
+test('a fast-path set voids a recorded miss (I14)', () => {
   const led = new Led(false);
   const key = bytes('k');
   led.execute(set('opens a segment', { key: bytes('other') }));
@@ -179,7 +179,7 @@ test('a set at once makes a miss void that was noted before (I14)', () => {
   expect([led.atOnce, led.outcomes.at(-1)]).toEqual([1, expect.objectContaining({ applied: false })]);
 });
 
-test('whichever way a set takes, log, segments and answers are the same', () => {
+test('the fast and the slow path give the same log, segments and replies', () => {
   let atOnce = 0;
   fc.assert(
     fc.property(fc.array(step, { minLength: 50, maxLength: 500, size: 'max' }), (steps) => {

@@ -31,12 +31,12 @@ async function answeredEarly(...requests: KvRequest[]): Promise<boolean[]> {
   return early;
 }
 
-test('a write waits, with all that would show it, and other keys do not', async () => {
+test('a write and all reads that would reveal it wait, and other keys do not', async () => {
   const other = set('1', { key: bytes('other') });
   expect(await answeredEarly(GET, set('new'), GET, SCAN, other)).toEqual([true, false, false, false, true]);
 });
 
-test('nothing is read at once, and no event told, though the write is committed', async () => {
+test('no fast read is served and no event is emitted, although the write is committed', async () => {
   const told: string[] = [];
   served.watch.listen('$', ({ name }) => told.push(name));
   served.committed(set('new'));
@@ -50,21 +50,21 @@ test('a key that a script has copied the new value to waits too', async () => {
   expect(await answeredEarly(set('new'), copy, { type: 'get', key: bytes('{k}copy') })).toEqual([false, false, false]);
 });
 
-test('a clock that jumps ahead ends the key for nobody before it does for the holder', async () => {
+test('a clock that jumps ahead expires the key for no client before the near cache', async () => {
   served.wallMs += 3_600_000;
   expect(await answeredEarly(GET)).toEqual([false]);
 });
 
-test('so it is with a flush', async () => {
+test('a flush waits likewise', async () => {
   expect(await answeredEarly({ type: 'flush' }, GET)).toEqual([false, false]);
 });
 
-test('a write waits for a node that tells its tracking clients', async () => {
+test('a write waits for a node that invalidates its tracking clients', async () => {
   served.watch.watch(bytes('tracked'), { takers: 0, onChanged: () => recall });
   expect(await answeredEarly(set('1', { key: bytes('tracked') }))).toEqual([false]);
 });
 
-test('an event of a write that is not committed is not told when the primaryship ends', () => {
+test('the event of an uncommitted write is not emitted if the primary is deposed', () => {
   const told: string[] = [];
   served.watch.listen('$', ({ name }) => told.push(name));
   served.execute(set('1', { key: bytes('other') }));
@@ -73,7 +73,7 @@ test('an event of a write that is not committed is not told when the primaryship
   expect(told).toEqual([]);
 });
 
-test('a near cache that asks meanwhile is told when commit and recall are over, or the primaryship is', async () => {
+test('a near cache that asks meanwhile is answered after commit and invalidation, or when the primary is deposed', async () => {
   const told: string[] = [];
   const ask = (name: string): boolean => served.service.whenSettled(bytes('k'), () => told.push(name));
   expect(ask('nothing changes')).toBe(false);

@@ -63,7 +63,7 @@ describe('a write', () => {
 });
 
 describe('a read', () => {
-  test('is answered at once when all about its key is committed', () => {
+  test('is answered immediately if its key has no uncommitted change', () => {
     served.committed(set('1'));
     expect(served.execute(GET).outcome).toMatchObject({ type: 'get', value: bytes('1'), version: 1 });
   });
@@ -82,7 +82,7 @@ describe('a read', () => {
     expect(served.execute({ type: 'get', key: bytes('other') }).outcome).toMatchObject({ value: null });
   });
 
-  test('takes the value first and looks at the lease then', () => {
+  test('reads the value before it checks the lease', () => {
     served.committed(set('1'));
     const order: string[] = [];
     const read = served.decisions.read.bind(served.decisions);
@@ -116,7 +116,7 @@ describe('a read', () => {
     expect(read.outcome).toMatchObject({ value: bytes('1') });
   });
 
-  test('that waits for a commit is not answered once the node has let go', () => {
+  test('that waits for a commit is not answered once the node has released the partition', () => {
     served.execute(set('1'));
     const read = served.execute(GET);
     served.primary.serving = false;
@@ -124,7 +124,7 @@ describe('a read', () => {
     expect(read.outcome).toBeUndefined();
   });
 
-  test('of a value that is over answers the miss when the removal is committed', () => {
+  test('of an expired value reports a miss once the removal is committed', () => {
     served.committed(set('1', { lifetime: { type: 'ttl', ttlMs: 10 } }));
     served.wallMs += 10;
     const read = served.execute(GET);
@@ -135,11 +135,11 @@ describe('a read', () => {
   });
 });
 
-describe('a read at once', () => {
+describe('a fast-path read', () => {
   const atOnce = (key = 'k', changed: object = {}): unknown =>
     served.service.tryFastGet({ type: 'get', key: bytes(key), ...changed }, new ByteSlab());
 
-  test('answers what is committed, or that nothing is there', () => {
+  test('returns a committed value or a miss', () => {
     served.committed(set('1'));
     expect(atOnce()).toEqual({ type: 'get', value: bytes('1'), version: 1 });
     expect(atOnce('other')).toEqual({ type: 'get', value: null, version: 0 });
@@ -166,7 +166,7 @@ describe('a read at once', () => {
     expect([atOnce(), atOnce('other')]).toEqual([undefined, undefined]);
   });
 
-  test('leaves a value that is over to the request that removes it', () => {
+  test('leaves an expired value to the slow path', () => {
     served.committed(set('1', { lifetime: { type: 'ttl', ttlMs: 10 } }));
     expect(atOnce()).toMatchObject({ value: bytes('1') });
     served.wallMs += 10;
@@ -177,7 +177,7 @@ describe('a read at once', () => {
     expect(atOnce()).toEqual({ type: 'get', value: null, version: 0 });
   });
 
-  test('leaves a part of a value, a large value, and one whose bytes are elsewhere', () => {
+  test('leaves ranges, large values and remote records to the slow path', () => {
     served.committed(set('1'));
     expect(atOnce('k', { range: { start: 0, end: 0 } })).toBeUndefined();
     served.committed(set('x'.repeat(300_000), { key: bytes('large') }));
@@ -187,8 +187,8 @@ describe('a read at once', () => {
   });
 });
 
-describe('a request that needs segments whose bytes are elsewhere', () => {
-  test('begins again from its look-up when they are there', async () => {
+describe('a request that needs remote segments', () => {
+  test('restarts from its lookup when they have arrived', async () => {
     served.committed(set('1'));
     served.needed = [3];
     const read = served.execute(GET);
@@ -203,7 +203,7 @@ describe('a request that needs segments whose bytes are elsewhere', () => {
     expect(read.outcome).toMatchObject({ value: bytes('2') });
   });
 
-  test('fails, not done, when they cannot be rebuilt', async () => {
+  test('fails without effect if they cannot be rebuilt', async () => {
     served.needed = [3];
     const write = served.execute(set('1'));
     served.rebuilds[0]?.reject(new DcacheError('ECC_UNDECODABLE', 'too few shards'));
@@ -259,14 +259,14 @@ describe('when too few nodes are up', () => {
   });
 });
 
-describe('when the primaryship ends', () => {
+describe('when the primary is deposed', () => {
   test('a write with an entry has an unknown outcome', () => {
     const write = served.execute(set('1'));
     served.service.end();
     expect(write.outcome).toMatchObject({ code: 'OUTCOME_UNKNOWN', outcome: 'unknown' });
   });
 
-  test('what was not decided, and reads, go back to be routed anew', () => {
+  test('undecided writes and reads are rerouted', () => {
     served.execute(set('1'));
     const read = served.execute(GET);
     served.primary.isFull = true;

@@ -41,7 +41,7 @@ test('that only read change nothing, and need the lease', () => {
   expect(served.primary.lastIndex).toBe(lastIndex);
 });
 
-test('find a key missing whose time is over, once its removal is committed', async () => {
+test('see an expired key as missing once its removal is committed', async () => {
   served.committed(set('5', { lifetime: { type: 'ttl', ttlMs: 1_000 } }));
   served.wallMs += 1_000;
   const script = served.execute(scripted("return redis.call('EXISTS', KEYS[1])", K));
@@ -51,7 +51,7 @@ test('find a key missing whose time is over, once its removal is committed', asy
   expect(told(script)).toBe(':0\r\n');
 });
 
-test('that go on for too long leave nothing', () => {
+test('that run for too long have no effect', () => {
   served.committed(set('5'));
   const { lastIndex } = served.primary;
   const script = served.execute(scripted("redis.call('DEL', KEYS[1]) while true do end", K));
@@ -81,7 +81,7 @@ test('that delete a key which is missing count as writes to it (I14)', () => {
   expect(served.execute(GET).outcome).toMatchObject({ value: null });
 });
 
-test('wait for segments that are elsewhere', async () => {
+test('wait for remote segments', async () => {
   served.committed(set('5'));
   served.needed = [7];
   const script = served.execute(scripted(INCR, K));
@@ -93,7 +93,7 @@ test('wait for segments that are elsewhere', async () => {
   expect(told(script)).toBe(':6\r\n');
 });
 
-test('use keys that they build where these lie with the declared ones, and fetch what is elsewhere of them', async () => {
+test('may use computed keys in the partition of the declared ones, and fetch their remote records', async () => {
   served.committed(set('5', { key: bytes('{k}:n') }));
   served.dropAll();
   const built = { keys: ['{k}'], scope: {} };
@@ -109,7 +109,7 @@ test('use keys that they build where these lie with the declared ones, and fetch
   expect(told(script)).toBe('$1\r\n5\r\n');
 });
 
-test('wait for room, and run again with it', async () => {
+test('wait for memory, and then run again', async () => {
   served.committed(set('5'));
   served.primary.memory.allowanceBytes = 0;
   const script = served.execute(scripted("return redis.call('APPEND', KEYS[1], string.rep('x', 1000))", K));
