@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { commandHere } from '../support/command-here.js';
 
-test('the data folder of a node has no say in what commands do', async () => {
+test("a node's data directory does not affect what commands do", async () => {
   const folder = mkdtempSync(join(tmpdir(), 'dcache-plugin-'));
   const plugin = join(folder, 'node_modules/stranger');
   mkdirSync(plugin, { recursive: true });
@@ -53,7 +53,7 @@ test.each([
   ['version', 0, 'dcache/'],
   ['kv ls --help', 2, 'did you mean "dcache kv scan"?'],
   ['help nonsense', 2, 'there is no command "dcache nonsense"'],
-])('`dcache %s` ends with %i and says %s', async (typed, exitCode, said) => {
+])('`dcache %s` exits with %i and prints %s', async (typed, exitCode, said) => {
   const result = await commandHere(typed.split(' '));
   expect(result.stdout + result.stderr).toContain(said);
   expect(result.exitCode).toBe(exitCode);

@@ -39,7 +39,7 @@ async function dumpedLines(...prefix: string[]): Promise<string[]> {
   return out.replace(',"dump":2', '').replace(trailer, '}').split('\n');
 }
 
-test('a value set is read, with what else there is to know', async () => {
+test('a value that was set is read with its metadata', async () => {
   expect(await dcache(['kv', 'set', 'fruit', 'cherry', '--ttl', '1h'])).toMatchObject({ exitCode: 0, out: 'OK\n' });
   expect(await dcache(['kv', 'get', 'fruit'])).toMatchObject({ exitCode: 0, out: 'cherry', err: '' });
   const meta = JSON.parse((await dcache(['kv', 'get', 'fruit', '--meta', '--json'])).out) as Record<string, unknown>;
@@ -65,7 +65,7 @@ test('keys of all databases of Redis clients are dumped and loaded, each with it
   expect(refused).toMatchObject({ exitCode: 2, err: expect.stringContaining('databases are 0 to 15') as string });
 });
 
-test('sets, sorted sets and lists are dumped and loaded as what they are', async () => {
+test('sets, sorted sets and lists keep their types through dump and load', async () => {
   const redis = await RedisSocket.open(cluster.planOf('n1').redis);
   const lines = [
     '{"key":"kinds:l","list":["b","a","b"]}',
@@ -132,7 +132,7 @@ test('a condition that does not hold is exit code 1 and changes nothing', async 
   expect((await dcache(['kv', 'get', 'taken'])).out).toBe('b');
 });
 
-test('flags that exclude each other, and times that are none, are exit code 2', async () => {
+test('conflicting flags and invalid durations exit with 2', async () => {
   expect(await dcache(['kv', 'set', 'k', 'v', '--nx', '--xx'])).toMatchObject({ exitCode: 2 });
   expect(await dcache(['kv', 'expire', 'k', 'soon'])).toMatchObject({
     exitCode: 2,
@@ -140,7 +140,7 @@ test('flags that exclude each other, and times that are none, are exit code 2', 
   });
 });
 
-test('times to live are given, shown and taken away', async () => {
+test('TTLs are set, shown and removed', async () => {
   await dcache(['kv', 'set', 'brief', 'v']);
   expect((await dcache(['kv', 'expire', 'brief', '1h'])).out).toBe('OK\n');
   expect((await dcache(['kv', 'ttl', 'brief'])).out).toMatch(/^\d+ ms\n$/);
@@ -149,7 +149,7 @@ test('times to live are given, shown and taken away', async () => {
   expect((await dcache(['kv', 'persist', 'brief'])).exitCode).toBe(1);
 });
 
-test('numbers are counted up and down, and values grow at their end', async () => {
+test('numbers are incremented and decremented, and values are appended to', async () => {
   expect((await dcache(['kv', 'incr', 'n', '10'])).out).toBe('10\n');
   expect((await dcache(['kv', 'incr', 'n', '--', '-3'])).out).toBe('7\n');
   expect((await dcache(['kv', 'append', 'n'], '5')).out).toBe('2\n');
@@ -169,7 +169,7 @@ test('several keys are set, read and deleted at once', async () => {
   expect((await dcache(['kv', 'del', 'm1', 'm2', '--if-version', '3'])).exitCode).toBe(2);
 });
 
-test('what was dumped is loaded again, bytes and all', async () => {
+test('a dump loads again, including binary data', async () => {
   const bytes = join(cluster.folder, 'bytes');
   writeFileSync(bytes, Buffer.from([0, 255, 128]));
   await dcache(['kv', 'set', 'dump:bytes', '--file', bytes]);
@@ -184,7 +184,7 @@ test('what was dumped is loaded again, bytes and all', async () => {
   expect(out.trim().split('\n').sort()).toEqual(['load:bytes\tbase64:AP+A', 'load:text\tbase64:dHdvCmxpbmVz']);
 });
 
-test('a restored key expires when the original would have, and an expired one stays away', async () => {
+test('a restored key expires when the original would have, and an expired one is skipped', async () => {
   const HOUR_MS = 3_600_000;
   await dcache(['kv', 'set', 'aged:long', 'v', '--ttl', '3h']);
   await dcache(['kv', 'set', 'aged:short', 'v', '--ttl', '1h']);
@@ -200,7 +200,7 @@ test('a restored key expires when the original would have, and an expired one st
   expect(restored.ttlMs).toBeLessThan(1.5 * HOUR_MS);
 });
 
-test('a key that holds its value is taken apart', async () => {
+test('a key of the form key=value is split', async () => {
   expect(await dcache(['kv', 'set', 'fruit=cherry pie'])).toMatchObject({
     exitCode: 2,
     err: expect.stringMatching(
@@ -236,7 +236,7 @@ test('several files are loaded one after the other, if all are there', async () 
   expect((await dcache(['kv', 'get', 'nut'])).out).toBe('almond');
 });
 
-test('a file of another encoding is loaded by its name', async () => {
+test('a file in another encoding is loaded if that is named', async () => {
   const file = join(cluster.folder, 'menu.csv');
   writeFileSync(file, Buffer.from('key;value\r\ndessert;crème\r\n', 'latin1'));
   expect(await dcache(['kv', 'load', file])).toMatchObject({
@@ -248,7 +248,7 @@ test('a file of another encoding is loaded by its name', async () => {
   expect((await dcache(['kv', 'load', file, '--encoding', 'western'])).err).toContain('--encoding is "western"');
 });
 
-test('a file that may not be read, or is a folder, is told in one line', async () => {
+test('an unreadable file or a directory is reported in one line', async () => {
   for (const file of [join(cluster.folder, 'absent.csv'), cluster.folder]) {
     expect(await dcache(['kv', 'load', file])).toMatchObject({
       exitCode: 2,
@@ -257,14 +257,14 @@ test('a file that may not be read, or is a folder, is told in one line', async (
   }
 });
 
-test('keys that are no text are shown so that other commands take them', async () => {
+test('binary keys are shown in a form that other commands accept', async () => {
   await dcache(['kv', 'load', '-'], '{"keyBase64": "AP8=", "value": "odd"}');
   expect((await dcache(['kv', 'scan', 'base64:AA=='])).out).toBe('base64:AP8=\n');
   expect((await dcache(['kv', 'get', 'base64:AP8='])).out).toBe('odd');
   expect((await dcache(['kv', 'del', 'base64:AP8='])).out).toBe('OK\n');
 });
 
-test('a pattern is no prefix, which is said where nothing is found', async () => {
+test('a pattern is not a prefix, which is pointed out if nothing is found', async () => {
   await dcache(['kv', 'set', 'user:1', 'a']);
   expect(await dcache(['kv', 'scan', 'user:*'])).toMatchObject({
     exitCode: 0,
@@ -273,7 +273,7 @@ test('a pattern is no prefix, which is said where nothing is found', async () =>
   });
 });
 
-test('keys are cleared by prefix, or all, where somebody says so', async () => {
+test('keys are cleared by prefix, or all after a confirmation', async () => {
   await dcache(['kv', 'mset', 'c:1=a', 'c:2=b', 'd:1=c']);
   expect(await dcache(['kv', 'clear', 'c:'])).toMatchObject({
     exitCode: 2,
@@ -285,7 +285,7 @@ test('keys are cleared by prefix, or all, where somebody says so', async () => {
   expect((await dcache(['kv', 'get', 'd:1'])).out).toBe('c');
 });
 
-test('what is no number is shown with the line end that hides it', async () => {
+test('a value that is not a number is shown with its hidden line break', async () => {
   await dcache(['kv', 'set', 'five'], '5\n');
   expect(await dcache(['kv', 'incr', 'five'])).toMatchObject({
     exitCode: 2,
@@ -300,7 +300,7 @@ test('a value of many MiB is shown as JSON', async () => {
   expect((JSON.parse(out) as { value: string }).value).toHaveLength(8 * 1024 ** 2);
 });
 
-test('output that cannot be written is told in one line', async () => {
+test('output that cannot be written is reported in one line', async () => {
   await dcache(['kv', 'set', 'unwritten', 'a']);
   for (const command of ['get', 'dump']) {
     const { exitCode, err } = await dcache(['kv', command, 'unwritten', '--output', '/nonexistent/file']);
@@ -312,7 +312,7 @@ test('output that cannot be written is told in one line', async () => {
 });
 
 // Only Linux has a file that is always full.
-test('a malformed line is named, and what stands before it is loaded', async () => {
+test('a malformed line is named, and the lines before it are loaded', async () => {
   const result = await dcache(['kv', 'load', '-', '--format', 'csv'], 'key,value\nbefore,1\nbroken\n');
   expect(result.exitCode).toBe(2);
   expect(result.err).toContain('stdin, line 3: it has 1 fields');

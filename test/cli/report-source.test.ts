@@ -22,7 +22,7 @@ function sourceOf(answers: Readonly<Record<string, ClusterReport | DcacheError>>
   return { source, asked };
 }
 
-test('a node that has no place yet is not believed, and whoever knows better is asked first the next time', async () => {
+test('the report of an unenrolled node is not trusted, and a better source is asked first next time', async () => {
   const hangs = new DcacheError('DEADLINE_EXCEEDED', 'b did not answer in time');
   const { source, asked } = sourceOf({ a: KNOWS_NOTHING, b: hangs, c: KNOWS });
   expect(await source.fetch()).toBe(KNOWS);
@@ -30,7 +30,7 @@ test('a node that has no place yet is not believed, and whoever knows better is 
   expect(asked).toEqual(['a', 'b', 'c', 'c']);
 });
 
-test('the leader is asked when the first to answer may have been removed: it hears of nothing any more', async () => {
+test('the leader is asked if the first node to respond may have been removed', async () => {
   const removed = clusterOf(newMap(2, 1), {
     1: { role: 'candidate', notServing: 'n1 was removed' },
     2: { role: 'leader' },
@@ -42,7 +42,7 @@ test('the leader is asked when the first to answer may have been removed: it hea
   expect(await sourceOf({ a: removed, '127.0.0.1:7102': silent }).source.fetch()).toBe(removed);
 });
 
-test('the report that knows most counts when nobody knows a leader, and all nodes of it are asked from then on', async () => {
+test('without a known leader the most complete report counts, and all its nodes are asked from then on', async () => {
   const leaderless = clusterOf(newMap(2, 1), { 1: { role: 'candidate' } });
   const { source, asked } = sourceOf({ a: KNOWS_NOTHING, c: leaderless });
   expect(await source.fetch()).toBe(leaderless);
@@ -50,7 +50,7 @@ test('the report that knows most counts when nobody knows a leader, and all node
   expect(asked.slice(2)).toEqual(['c', 'a', '127.0.0.1:7101', '127.0.0.1:7102', '127.0.0.1:7103']);
 });
 
-test('where no node answers soon, all are asked together, with all the time that there is', async () => {
+test('if no node responds quickly, all are asked concurrently with the full timeout', async () => {
   const asked: [string, number][] = [];
   const source = new ReportSource(['a', 'b'], 5_000, (address, timeoutMs) => {
     asked.push([address, timeoutMs]);
@@ -66,14 +66,14 @@ test('where no node answers soon, all are asked together, with all the time that
   ]);
 });
 
-test('what a node answers late instead of a report is told, too', async () => {
+test('a late error instead of a report is reported too', async () => {
   const refused = new DcacheError('NOT_AUTHENTICATED', 'give a user');
   const late = new DcacheError('DEADLINE_EXCEEDED', 'too late');
   const source = new ReportSource(['a'], 5_000, (_, timeoutMs) => Promise.reject(timeoutMs > 2_000 ? refused : late));
   await expect(source.fetch()).rejects.toBe(refused);
 });
 
-test('nobody answers: the error names who was asked; another error is passed on', async () => {
+test('if no node responds the error names those that were asked, and other errors are passed on', async () => {
   await expect(sourceOf({ a: new DcacheError('UNREACHABLE', 'a') }).source.fetch()).rejects.toThrow(
     'no node is reachable at a; start a cluster',
   );

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Retries } from '../../src/cli/retries.js';
 
-test('patience counts from the first failure, however long that attempt took', async () => {
+test('the retry window counts from the first failure, however long that attempt took', async () => {
   let nowMs = 0;
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
   onTestFinished(() => clock.mockRestore());

@@ -41,7 +41,7 @@ test('nodes are added, and renewed with the hosts that they have', async () => {
   expect(certificate('ca').serialNumber).toBe(ca.serialNumber);
 });
 
-test('what cannot be is refused with the way out, and nothing is written over', async () => {
+test('invalid input is refused with a remedy, and nothing is overwritten', async () => {
   expect(await init('n1=10.0.0.1:7101')).toMatchObject({
     exitCode: 2,
     stderr: expect.stringMatching(/without a port/) as string,

@@ -33,7 +33,7 @@ test('50,000 requests of a new client are all answered, and arrive in their orde
   expect(arrived.every((key, i) => key === keys[i])).toBe(true);
 });
 
-test('a node has so many requests of a client at a time, and those whose time is up before are not done', async () => {
+test('a client has a bounded number of requests in flight per node, and those that time out before are not applied', async () => {
   const { node, client } = await nodeAndClient(60_000);
   await client.count();
   const answer: (() => void)[] = [];

@@ -47,7 +47,7 @@ function clientOf<V>(options: ConstructorParameters<typeof DcacheClient<V>>[0]):
   return client;
 }
 
-test('programs hear of each other, in values of their codec', async () => {
+test("applications receive each other's messages, decoded by their codec", async () => {
   const [one, other] = await openNodes(2);
   const [a, b] = [one, other].map((node) => clientOf({ endpoints: [node?.address ?? ''], codec: jsonCodec }));
   const heard: unknown[] = [];
@@ -61,7 +61,7 @@ test('programs hear of each other, in values of their codec', async () => {
   expect(await b?.publish('news', 8)).toBe(1);
 });
 
-test('when its node dies a program goes on listening at another, and is told that it may have missed something', async () => {
+test('a subscriber moves to another node when its node dies, and learns that it may have missed messages', async () => {
   const [one, other] = await openNodes(2);
   const endpoints = [one?.address ?? '', other?.address ?? ''];
   const [listener, publisher] = [clientOf<string>({ endpoints }), clientOf<string>({ endpoints: endpoints.slice(1) })];
@@ -78,7 +78,7 @@ test('when its node dies a program goes on listening at another, and is told tha
   await waitFor('it has heard that', () => heard.length === 1);
 });
 
-test('what cannot be read is told, and what is not allowed refused', async () => {
+test('an undecodable message is reported, and a forbidden channel is refused', async () => {
   const shop: User = {
     name: 'default',
     role: 'write',
@@ -104,13 +104,13 @@ test('what cannot be read is told, and what is not allowed refused', async () =>
   await expect(texts.publish('bank', '1')).rejects.toMatchObject({ code: 'NOT_ALLOWED' });
 });
 
-test('where nobody answers, the client says so in its time', async () => {
+test('the client fails within its timeout if no node responds', async () => {
   const [port] = await freePorts(1);
   const client = clientOf({ endpoints: [`127.0.0.1:${port}`], timeoutMs: 300 });
   await expect(client.publish('news', '1')).rejects.toMatchObject({ code: 'UNREACHABLE' });
 });
 
-test('a program that has to try several nodes listens once at the one that it finds', async () => {
+test('a client that tries several nodes subscribes once, at the one that it reaches', async () => {
   const nodes = await openNodes(4);
   const client = clientOf<string>({ endpoints: nodes.map(({ address }) => address) });
   let missed = 0;

@@ -20,21 +20,21 @@ test('a key has the primary of its slot, keys with one tag have one', () => {
   expect(table.primaryFor(get('{foo}.1'))).toBe('n2:2');
 });
 
-test('nothing is known of what is not about one key, nor in raft mode', () => {
+test('no primary is known for requests without a single key, nor in raft mode', () => {
   expect(table.primaryFor({ type: 'count' })).toBeUndefined();
   const empty = new SlotTable();
   expect(empty.learn(raftTopology(['n1:1'], 'n1:1'))).toBe(false);
   expect(empty.primaryFor(get('foo'))).toBeUndefined();
 });
 
-test('an older map is not believed, one as new is', () => {
+test('an older map is ignored, and an equally new one is accepted', () => {
   expect(table.learn(eccTopology([], 2, ['a:1', 'a:1', 'a:1', 'a:1'], 4))).toBe(false);
   expect(table.primaryFor(get('foo'))).toBe('n2:2');
   expect(table.learn(eccTopology([], 2, ['a:1', 'a:1', 'a:1', 'a:1'], 5))).toBe(true);
   expect(table.primaryFor(get('foo'))).toBe('a:1');
 });
 
-test('what is forgotten is learned from whoever knows it next', () => {
+test('a forgotten primary is learned from the next topology', () => {
   table.forget('n2:2');
   expect(table.primaryFor(get('foo'))).toBeUndefined();
   expect(table.primaryFor(get('bar'))).toBe('n2:1');
@@ -43,7 +43,7 @@ test('what is forgotten is learned from whoever knows it next', () => {
   expect(table.primaryFor(get('foo'))).toBe('n2:2');
 });
 
-test('what makes no sense is not taken, an address that is none counts as unknown', () => {
+test('an invalid topology is ignored, and an invalid address counts as unknown', () => {
   expect(table.learn(eccTopology([], 3, PRIMARIES, 9))).toBe(false);
   table.learn(eccTopology([], 2, ['n1:1', 'n2:1', 'nowhere', ''], 9));
   expect(table.primaryFor(get('foo'))).toBeUndefined();

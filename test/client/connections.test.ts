@@ -39,7 +39,7 @@ function clientOf(...members: (FakeNode | undefined)[]): DcacheClient {
   return client;
 }
 
-test('requests go straight to the leader once a node has said who leads', async () => {
+test('requests go straight to the leader once a node has named it', async () => {
   const [n1, n2, n3] = await cluster(3, 2);
   const client = clientOf(n1);
   await client.set('a', '1');
@@ -63,7 +63,7 @@ test('requests follow the leadership when it moves', async () => {
   expect(n2?.received).toHaveLength(1);
 });
 
-test('a node that was not named stands in when those that were are gone', async () => {
+test('a discovered node is used when the configured ones are gone', async () => {
   const members = await cluster(3, 0);
   const [n1, n2] = members;
   const client = clientOf(n1);
@@ -74,7 +74,7 @@ test('a node that was not named stands in when those that were are gone', async 
   expect(n2?.received.length).toBeGreaterThan(0);
 });
 
-test('a node that takes a dead one for the leader is not believed', async () => {
+test('a node that names a dead leader is not trusted', async () => {
   const members = await cluster(3, 0);
   const [n1, n2] = members;
   const client = clientOf(n1, n2);
@@ -85,7 +85,7 @@ test('a node that takes a dead one for the leader is not believed', async () => 
   expect(n2?.received).toHaveLength(2);
 });
 
-test('requests of one turn arrive in one turn, whatever becomes of each', async () => {
+test('the requests of one iteration arrive in one iteration, whatever their outcomes', async () => {
   const [n1] = await cluster(1, 0);
   const client = clientOf(n1);
   await client.count();
@@ -103,7 +103,7 @@ test('requests of one turn arrive in one turn, whatever becomes of each', async 
   expect(new Set(turns).size).toBe(1);
 });
 
-test('requests do not wait for a leader whose address keeps silent, as behind forwarded ports', async () => {
+test('requests do not wait for an unreachable leader address, as behind forwarded ports', async () => {
   const [n1] = await cluster(1, 0);
   if (n1 === undefined) throw new Error('there is one node');
   const sockets: Socket[] = [];

@@ -83,7 +83,7 @@ test('a primary is connected to while the node in use takes the first requests t
   expect(keysOf(second)).toEqual([key]);
 });
 
-test('a primary that is gone is stood in for by a node that forwards', async () => {
+test('requests for a failed primary go through a node that forwards them', async () => {
   await client.mget(KEYS);
   await nodes[1]?.kill();
   await client.mset(KEYS.map((key) => [key, 'value']));
@@ -92,7 +92,7 @@ test('a primary that is gone is stood in for by a node that forwards', async () 
   expect(keysOf(first)).toEqual(expect.arrayContaining(lost));
 });
 
-test('a new map is followed as soon as a node tells it', async () => {
+test('a new map is followed as soon as a node sends it', async () => {
   await client.mget(KEYS);
   mapIndex = 2;
   const acting = primaries({ 1: 2 });

@@ -57,7 +57,7 @@ function held<V>(value: V): {
 }
 
 describe('a computation that does not end', () => {
-  test('is given up by those who have said how long they wait, and the next caller computes anew', async () => {
+  test('is abandoned by callers with a timeout, and the next caller computes again', async () => {
     const client = clientOf();
     const lost = held('never');
     client.getOrSet('price', lost.produce).catch(() => undefined);
@@ -68,7 +68,7 @@ describe('a computation that does not end', () => {
     expect(await client.get('price')).toBe('6');
   });
 
-  test('does not keep others from the value, who compute it themselves after a while', async () => {
+  test('does not block other callers, which compute the value themselves after a while', async () => {
     const client = clientOf({ timeoutMs: 100 });
     const lost = held('never');
     client.getOrSet('price', lost.produce).catch(() => undefined);
@@ -81,7 +81,7 @@ describe('a computation that does not end', () => {
   });
 });
 
-test('a slow computation is still waited for by whoever began it, and gives its value to those who wait', async () => {
+test('a slow computation is still awaited by its caller, and gives its value to the others that wait', async () => {
   const client = clientOf({ timeoutMs: 100 });
   // Connecting must not count against the short timeout.
   await client.count({ timeoutMs: MAX_WAIT_MS });
@@ -159,7 +159,7 @@ describe('without the help of the cache', () => {
     expect((await client.getOrSet('export', () => large)).length).toBe(large.length);
   });
 
-  test('mistakes of the program, and what it has given up, are told before anything is computed', async () => {
+  test('invalid arguments and aborted signals are reported before anything is computed', async () => {
     const client = clientOf();
     const work = held('x');
     const ask = (options: object): Promise<string> => client.getOrSet('key', work.produce, options);

@@ -50,7 +50,7 @@ test('a write that is tried again is not overtaken by a later one', async () => 
   expect(await client.get('a')).toBe('22');
 });
 
-test('a write whose turn does not come in time, or that is given up, is not done', async () => {
+test('a write that times out or is aborted while it is queued is not applied', async () => {
   await begin();
   await client.count();
   const answers = mapAnswers();

@@ -5,7 +5,7 @@ import { FakeNode, mapAnswers } from '../support/fake-node.js';
 import { eccTopology } from '../support/topology.js';
 import { waitFor } from '../support/wait-for.js';
 
-test('what was lost before the client knew the cluster is none to it, what is lost later is told once', () => {
+test('a loss from before the client connected is ignored, and a later one is reported once', () => {
   const watch = new LossWatch();
   const learn = (...lossGenerations: number[]): LossEvent | undefined => watch.learn({ lossGenerations });
   expect(learn()).toBeUndefined();
@@ -14,7 +14,7 @@ test('what was lost before the client knew the cluster is none to it, what is lo
   expect(learn(1, 1, 3)).toBeUndefined();
 });
 
-test('a node that is behind tells nothing new, and takes nothing back', () => {
+test('a lagging node neither reports nor retracts a loss', () => {
   const watch = new LossWatch();
   watch.learn({ lossGenerations: [0] });
   watch.learn({ lossGenerations: [2] });
@@ -22,7 +22,7 @@ test('a node that is behind tells nothing new, and takes nothing back', () => {
   expect(watch.learn({ lossGenerations: [2] })).toBeUndefined();
 });
 
-test('listeners of a client are told, until they are taken away', async () => {
+test('the listeners of a client are called until they are removed', async () => {
   const node = await FakeNode.start(mapAnswers());
   const topology = (mapIndex: number, generation: number): ReturnType<typeof eccTopology> =>
     eccTopology([node.address], 1, [node.address], mapIndex, [generation]);

@@ -51,7 +51,7 @@ test('a call may take longer than the time of the client while keys are answered
   await expect(answered({ timeoutMs: TIME_MS })).rejects.toMatchObject({ outcome: 'not-done' });
 });
 
-test('a small value does not keep those alive that came with it', async () => {
+test('a small value does not retain the others of its batch', async () => {
   const client = new DcacheClient({ endpoints: [node.address], codec: bufferCodec });
   await client.set('session', Buffer.alloc(10, 7));
   await Promise.all(KEYS.slice(0, 9).map((key) => client.set(key, Buffer.alloc(100_000))));

@@ -64,7 +64,7 @@ async function link({ client, dialer }: Scene): Promise<void> {
   expect(dialer.links).toBe(1);
 }
 
-test('who asks one thing after the other does so over a link, and gets the same answers', async () => {
+test('sequential requests use a link, and get the same replies', async () => {
   const scene = await open();
   const { client, node, dialer } = scene;
   expect(await ask(client, set('a', '1'))).toMatchObject({ type: 'set', applied: true });
@@ -83,7 +83,7 @@ test('who asks one thing after the other does so over a link, and gets the same 
   expect(node.received.length).toBe(before + 1);
 });
 
-test('who always has many under way comes to a link as well; what is too much for it goes by the Session', async () => {
+test('a client with many requests in flight also gets a link, and its excess uses the session', async () => {
   const { client, dialer } = await open();
   const session = vi.spyOn(client['session'], 'send');
   let inARow = 0;
@@ -102,7 +102,7 @@ test('who always has many under way comes to a link as well; what is too much fo
   expect(session).toHaveBeenCalledTimes(1_500 - 1_024);
 });
 
-test('what touches one key arrives in the order in which it was asked, by whichever way', async () => {
+test('requests for one key arrive in order, whichever transport they use', async () => {
   const waiting: (() => void)[] = [];
   const scene = await open(({ type }) => (type === 'get' ? MISS : DONE));
   await link(scene);
@@ -137,7 +137,7 @@ test('what touches one key arrives in the order in which it was asked, by whiche
   for (const numbers of arrived.values()) expect(numbers).toEqual(numbers.toSorted((a, b) => a - b));
 });
 
-test('when the node dies, a write under way is unknown, and nothing is asked twice', async () => {
+test('when the node dies, a write in flight has an unknown outcome, and nothing is sent twice', async () => {
   const scene = await open();
   await link(scene);
   const { client, node } = scene;
@@ -150,7 +150,7 @@ test('when the node dies, a write under way is unknown, and nothing is asked twi
   await expect(ask(client, set('a', '2'))).rejects.toMatchObject({ outcome: 'not-done' });
 });
 
-test('a link that was not used for a while is in doubt: the next request goes by the Session', async () => {
+test('after a link was idle, the next request uses the session', async () => {
   const scene = await open();
   await link(scene);
   const { client } = scene;

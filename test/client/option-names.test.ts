@@ -55,7 +55,7 @@ test.each(refused)('%s(...%j) is refused, and nothing is sent', async (method, a
   expect(node.received).toEqual([]);
 });
 
-test('what changes nothing is taken as before: options of other methods, undefined ones, places of an array', async () => {
+test('harmless options are still accepted: those of other methods, undefined ones and array indexes', async () => {
   const shared = { ttlMs: 60_000, timeoutMs: 5_000, getOld: undefined, ttl: undefined };
   await client.set('a', '1', shared);
   expect(await client.get('a', shared)).toBe('1');

@@ -84,19 +84,19 @@ describe('a request that is definitely not done', () => {
     expect(node.received).toHaveLength(2);
   });
 
-  test('is sent to the next endpoint when nobody answers at the first', async () => {
+  test('is sent to the next endpoint if the first does not respond', async () => {
     const node = await fakeNode();
     const client = clientOf([await nobody(), node]);
     await client.set('key', 'v');
     expect(await client.get('key')).toBe('v');
   });
 
-  test('fails with UNREACHABLE when nobody answers anywhere', async () => {
+  test('fails with UNREACHABLE if no endpoint responds', async () => {
     const client = clientOf([await nobody(), await nobody()]);
     await expect(client.set('key', 'v')).rejects.toMatchObject({ code: 'UNREACHABLE', outcome: 'not-done' });
   });
 
-  test('goes on trying where nobody refuses the connection', async () => {
+  test('keeps retrying unless the connection is refused', async () => {
     const node = await fakeNode();
     expect((await clientOf([await busyAtFirst(node)]).set('key', 'v')).applied).toBe(true);
   });
@@ -110,7 +110,7 @@ describe('a request that is definitely not done', () => {
     expect(nodes.map(({ received }) => received.length)).toEqual([1, 1]);
   });
 
-  test('is given up when its time is over, with the last reason', async () => {
+  test('fails at its deadline with the last reason', async () => {
     const node = await fakeNode(() => {
       throw new DcacheError('NO_LEADER', 'no leader elected yet');
     });
@@ -128,7 +128,7 @@ describe('a request that is definitely not done', () => {
   });
 });
 
-describe('a connection that breaks while requests are under way', () => {
+describe('a connection that breaks while requests are in flight', () => {
   async function broken(ask: (client: DcacheClient) => Promise<unknown>, options: DcacheClientOptions = {}) {
     const dying = await fakeNode(never);
     const other = await fakeNode();
@@ -157,7 +157,7 @@ describe('a connection that breaks while requests are under way', () => {
     expect(other.received).toHaveLength(1);
   });
 
-  test('leaves a write unknown that was sent again in vain: the first try may be done', async () => {
+  test('leaves a write unknown if its retry fails, because the first attempt may have been applied', async () => {
     const dying = await fakeNode(never);
     const other = await fakeNode(() => {
       throw new DcacheError('INVALID_ARGUMENT', 'made up by the test');
@@ -207,7 +207,7 @@ describe('an AbortSignal', () => {
     expect(node.received).toHaveLength(0);
   });
 
-  test.each(['write', 'read'])('gives a %s up that is under way, and says what that means', async (kind) => {
+  test.each(['write', 'read'])('aborts a %s in flight, and reports its outcome', async (kind) => {
     const node = await fakeNode(never);
     const client = clientOf([node]);
     const controller = new AbortController();
@@ -247,7 +247,7 @@ describe('an AbortSignal', () => {
 });
 
 describe('close', () => {
-  test('lets what is under way be answered, and accepts nothing more', async () => {
+  test('lets the requests in flight complete, and accepts no more', async () => {
     let release: () => void = () => undefined;
     const held = new Promise<void>((resolve) => (release = resolve));
     const node = await fakeNode(async () => {

@@ -22,12 +22,12 @@ test('is not final while a node may only be slow to answer', () => {
   expect(round.verdict().code).toBe('UNREACHABLE');
 });
 
-test('tells what a node said, not that another one is silent', () => {
+test("reports a node's error in preference to another's silence", () => {
   expect(roundOf('NOT_ENOUGH_NODES', 'UNREACHABLE').verdict().message).toBe('NOT_ENOUGH_NODES of n1');
   expect(roundOf('NO_LEADER', 'NOT_ENOUGH_NODES', 'UNREACHABLE').verdict().message).toBe('NOT_ENOUGH_NODES of n2');
 });
 
-test('of several that lack nodes believes the one that sees the most', () => {
+test('prefers the node that sees the most peers if several lack nodes', () => {
   const told = (...messages: string[]): string => {
     const round = new Round();
     messages.forEach((message, i) => round.add(`n${i}:1`, new DcacheError('NOT_ENOUGH_NODES', message)));
@@ -37,7 +37,7 @@ test('of several that lack nodes believes the one that sees the most', () => {
   expect(told('2 of 5 nodes up, 3 needed', '1 of 5 nodes up, 3 needed')).toBe('2 of 5 nodes up, 3 needed');
 });
 
-test('when nobody answers, names all who were asked', () => {
+test('names all nodes that were asked if none responds', () => {
   expect(roundOf('UNREACHABLE').verdict().message).toBe('UNREACHABLE of n1');
   const verdict = roundOf('UNREACHABLE', 'UNREACHABLE').verdict();
   expect([verdict.code, verdict.message]).toEqual(['UNREACHABLE', 'none of 2 nodes is reachable: n1:1, n2:1']);

@@ -22,7 +22,7 @@ afterEach(async () => {
   for (const node of nodes.splice(0)) await node.kill();
 });
 
-test('goes on to a node of its own, and writes nothing to the stranger', async () => {
+test('moves on to a node of its own cluster, and writes nothing to the other', async () => {
   const [first, stranger, last] = [await start(OURS), await start(THEIRS), await start(OURS)];
   const client = new DcacheClient({ endpoints: [first, stranger, last].map(({ address }) => address) });
   await client.set('a', '1');

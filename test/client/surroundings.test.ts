@@ -78,7 +78,7 @@ test('while a test has the timers, requests are answered and time out, before an
   expect(await outputOf(node, program)).toBe('cherry\nDEADLINE_EXCEEDED\n');
 });
 
-test('what a listener throws reaches the process, the other listeners are told, and the client goes on', async () => {
+test("a listener's exception reaches the process, the other listeners are called, and the client continues", async () => {
   const { node, client } = await nodeAndClient();
   const others = process.listeners('uncaughtException');
   process.removeAllListeners('uncaughtException');
@@ -103,7 +103,7 @@ test('what a listener throws reaches the process, the other listeners are told, 
   expect(await client.get('fruit')).toBe('cherry');
 });
 
-test('one signal for many requests is no leak to Node, and all of them are given up', async () => {
+test('one signal for many requests causes no leak warning, and aborts them all', async () => {
   const { node, client } = await nodeAndClient();
   await client.count();
   node.answer = () => new Promise(() => undefined);

@@ -36,7 +36,7 @@ test('a version is settled only if it is the newest, or a member was seen that c
   expect(versionOutlookOf({ ...THREE, version: latest }, () => undefined)).toBe('settled');
 });
 
-test('a founder that was never there holds nobody back', () => {
+test('a founder that never ran does not hold back the version', () => {
   const members = membersOf([member(1), { ...member(2), clientAddress: '' }]);
   expect(planClusterVersion(members, (raftId) => (raftId === 1 ? NEWEST_CLUSTER_VERSION : undefined))).toEqual({
     version: NEWEST_CLUSTER_VERSION,

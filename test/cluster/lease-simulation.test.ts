@@ -8,7 +8,7 @@ const SEEDS = [1, 2, 3, 4];
 test.each<Code>([
   { k: 2, m: 1 },
   { k: 3, m: 2 },
-])('RS($k, $m): at most one node answers, no primary is taken out under its lease, and what can heal heals', (code) => {
+])('RS($k, $m): at most one node serves, no primary is removed under its lease, and recoverable faults heal', (code) => {
   const tried = new Set<string>();
   let livePrimariesOut = 0;
   let handedBack = 0;

@@ -30,8 +30,8 @@ const cluster = (
   map: map && reportMap(map, 9),
 });
 
-describe('a cluster is whole', () => {
-  test('when all nodes are in sync and lead what is theirs, or vote and have applied what there was', () => {
+describe('a cluster is fully redundant', () => {
+  test('when all nodes are in sync and primary of their partitions, or vote and have applied the log', () => {
     expect(isFullyRedundant(cluster(MAP))).toBe(true);
     expect(isFullyRedundant(cluster(undefined), 9)).toBe(true);
     expect(isFullyRedundant(cluster(undefined), 10)).toBe(false);
@@ -51,7 +51,7 @@ describe('a cluster is whole', () => {
     expect(isFullyRedundant(seen)).toBe(false);
   });
 
-  test('not while somebody else leads what a node holds', () => {
+  test('not while a partition has an acting primary', () => {
     const whole = cluster(MAP);
     const groups = whole.map?.groups.map((group) => ({
       ...group,
@@ -70,7 +70,7 @@ test('a learner is back when as many vote as may', () => {
   expect(isBack(cluster(undefined), learner, 9)).toBe(true);
 });
 
-test('who was taken out for good, and still has places, is named', () => {
+test('a removed node that still has positions is named', () => {
   expect(removedHolders({ ...cluster(MAP), nodes: [node(1)] })).toEqual(['n2', 'n3']);
   expect(removedHolders(cluster(undefined))).toEqual([]);
 });

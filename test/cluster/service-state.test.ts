@@ -47,7 +47,7 @@ describe('a cluster of RS(3,2) on five nodes', () => {
     );
   });
 
-  test('that goes on with what a declared loss has left says so until it is acknowledged', () => {
+  test('that continues after a declared loss reports it until it is acknowledged', () => {
     const left = mapWith(({ inSync }) => ({ inSync: inSync.slice(0, 2), lossGeneration: 1, loss: 'declared' }));
     expect(sentence({ map: left })).toBe(
       'serving; no further node may fail; groups 0, 1, 2, 3, 4 lost data in a declared loss (`dcache cluster recover --acknowledge-loss` hides this note)',
@@ -57,24 +57,24 @@ describe('a cluster of RS(3,2) on five nodes', () => {
     expect(sentence({ map: mapWith(() => ({ lossGeneration: 1 })) })).toBe('serving; 2 more nodes may fail');
   });
 
-  test('with everybody in sync may lose two nodes', () => {
+  test('with all nodes in sync tolerates two failures', () => {
     expect(sentence({})).toBe('serving; 2 more nodes may fail');
   });
 
-  test('whose node has just died is taking over from it, and counts it no more', () => {
+  test('whose node has just died reports a failover, and no longer counts that node', () => {
     expect(sentence({ down: ['n3'] })).toBe('serving; failing over from n3; 1 more node may fail');
   });
 
-  test('that has taken a node out goes on with one less to lose', () => {
+  test('that has removed a node tolerates one failure less', () => {
     expect(sentence({ map: mapWith(without(n3)), down: ['n3'] })).toBe('serving; 1 more node may fail');
   });
 
-  test('with two nodes out has none to lose', () => {
+  test('with two nodes out tolerates no failure', () => {
     const map = mapWith(without(n3, n4));
     expect(sentence({ map, down: ['n3', 'n4'] })).toBe('serving; no further node may fail');
   });
 
-  test('says which node it takes back, and how far that is', () => {
+  test('reports which node resyncs, and its progress', () => {
     const map = mapWith((group) => {
       const joining = [{ ...life(3, 2), joinIndex: 9 }];
       const back = group.inSync.map((member) => (member.nodeId === n3 ? life(3, 2) : member));
@@ -89,7 +89,7 @@ describe('a cluster of RS(3,2) on five nodes', () => {
     expect(sentence({ down: ['n1', 'n2', 'n3'] })).toBe('not serving; 2 of 5 nodes up, 3 needed');
   });
 
-  test('does not count a node that has been started anew for the life that is in sync', () => {
+  test('does not mistake a restarted node for the incarnation that is in sync', () => {
     expect(sentence({ restarted: ['n1', 'n2', 'n3'] })).toBe(
       'not serving; group 0 has 2 of the 3 in-sync nodes that it needs',
     );
@@ -109,7 +109,7 @@ describe('a cluster of RS(3,2) on five nodes', () => {
 test.each([
   [3, 'initializing the cluster (3 of 5 nodes present; waiting a few seconds for the others)'],
   [5, 'initializing the cluster (5 of 5 nodes present)'],
-])('a cluster of RS(2,1) that is to have five nodes, of which %i are up, says for whom it waits', (up, told) => {
+])('a cluster of RS(2,1) with %i of its five nodes up reports which it waits for', (up, told) => {
   const attendance = { nodes: 5, up, votersUp: up, votersNeeded: 3, isUp: () => true, lostGroups: [] };
   expect(describeService(serviceState(reportMap(EMPTY_MAP, 7), 3, true, attendance))).toBe(told);
 });

@@ -31,7 +31,7 @@ const VIEW: ClusterView = {
   redisClusterAddresses: [],
 };
 
-test('a shortage is told in numbers', () => {
+test('a shortage is described with numbers', () => {
   expect(describeShortage(VIEW)).toBe('1 of 3 nodes up, 2 needed');
 });
 

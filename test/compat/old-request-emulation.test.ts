@@ -86,7 +86,7 @@ test('each is answered, and changes the store, as the new one', async () => {
   );
 });
 
-describe('with several at work on one key', () => {
+describe('with concurrent clients on one key', () => {
   test('no change of a value is lost', async () => {
     await fc.assert(
       fc.asyncProperty(fc.scheduler(), async (scheduler) => {
@@ -116,7 +116,7 @@ describe('with several at work on one key', () => {
   });
 });
 
-test('a transaction is refused, with the way out', async () => {
+test('a transaction is refused with a remedy', async () => {
   const request = { type: 'transaction', key: KEY, unchanged: [], requests: [setTo('1')] } as const;
   await expect(run(askOf(newStore()), request)).rejects.toThrow('dcache cluster status lists the older nodes');
 });

@@ -44,7 +44,7 @@ test('a large element is refused at once until all nodes support it', async () =
   expect(await ask()).toMatchObject({ count: 1 });
 });
 
-test('databases are there as soon as all nodes know them, and nobody waits long for that', async () => {
+test('databases are available as soon as all nodes support them, and no request waits long for that', async () => {
   const { service } = cache;
   let reportsFlushes = false;
   void service.untilFeature('databases').then(() => (reportsFlushes = true));

@@ -58,7 +58,7 @@ describe('a block', () => {
     expect(valueOf(blockOf(value, dictionary), value.length, dictionary)).toEqual(value);
   });
 
-  test('that has been spoilt is refused, or gives as many bytes', () => {
+  test('that is corrupt is refused, or decodes to the stated length', () => {
     const dictionary = new PreparedDictionary(bytes('something that values have in common'));
     const value = bytes('something that values have in common, once and once more: values have in common');
     const block = blockOf(value, dictionary);

@@ -18,7 +18,7 @@ describe('a value', () => {
 
   const unpacked = (packed: Uint8Array): Uint8Array => packer.unpack(packed, 0, packed.length);
 
-  test('that has much in common with the dictionary is packed, and says with which and how long it is', () => {
+  test('that resembles the dictionary is compressed, and records the dictionary and its length', () => {
     const packed = packer.pack(VALUE, 1_000);
     expect(packed?.length).toBeLessThan(20);
     expect(dictionaryOf(packed!, 0)).toBe(7);

@@ -179,10 +179,10 @@ describe('the manifests for Kubernetes', () => {
   });
 });
 
-describe('whoever starts and stops nodes', () => {
+describe('the service managers', () => {
   const unit = read('deploy/dcache.service');
 
-  it('gives one that waits for another to refill an hour at least', () => {
+  it("allow at least an hour for a node that waits for another's resync", () => {
     for (const service of Object.values(compose('ecc').services)) expect(service.stop_grace_period).toBe('1h');
     expect(unit).toMatch(/^TimeoutStopSec=infinity$/m);
     expect(read('deploy/kubernetes.yaml')).toMatch(/^ *terminationGracePeriodSeconds: 3600$/m);
@@ -192,7 +192,7 @@ describe('whoever starts and stops nodes', () => {
     expect(/^ExecPaths=(\S+)$/m.exec(unit)?.[1]).toBe(/DCACHE_UNPACK_DIR=(\S+)/.exec(unit)?.[1]);
   });
 
-  it('goes on starting one that fails, and may be asked to restart it', () => {
+  it('keep restarting a node that fails, and support restart requests', () => {
     expect(unit).toMatch(/^StartLimitIntervalSec=0$/m);
     expect(unit).toMatch(/^Restart=always$/m);
     expect(unit).toMatch(/^Environment=DCACHE_SUPERVISED=true$/m);
@@ -234,7 +234,7 @@ describe('the image', () => {
     for (const made of names('.gitignore')) expect(left).toContain(made.replace(/\/$/, ''));
   });
 
-  it('copies what the package has, runs as nobody of weight, and asks /healthz with node itself', () => {
+  it('copies the package, runs as an unprivileged user, and checks /healthz with Node itself', () => {
     const packed = (JSON.parse(read('package.json')) as { files: string[] }).files;
     for (const file of packed) expect(dockerfile).toMatch(new RegExp(`COPY --from=build .*/app/${file}\\b`));
     expect(dockerfile).toMatch(/^USER node$/m);

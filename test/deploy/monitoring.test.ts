@@ -44,7 +44,7 @@ const labelsOf = new Map(
 const EVERYWHERE = ['job', 'instance'];
 
 test.each([...rules.map(({ alert, expr }) => [alert, expr] as const), ...queries])(
-  '%s asks for what there is',
+  '%s uses only existing metrics',
   (_, expr) => {
     for (const [, name = '', , selectors = ''] of expr.matchAll(/\b(dcache_\w+)(\{([^}]*)\})?/g)) {
       const labels = labelsOf.get(name);

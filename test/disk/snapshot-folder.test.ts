@@ -84,7 +84,7 @@ test('files of one index that are written at the same time do not mix', async ()
   await left.abort();
 });
 
-test('older files go, but those named; later ones and unfinished ones are left alone', async () => {
+test('older files are removed unless they are recorded, and later or unfinished ones are kept', async () => {
   const kept = await written();
   await written(3);
   const later = await written(8);
@@ -109,21 +109,21 @@ test('a flipped bit is found when the file is read', async () => {
   await expect(readAll(file)).rejects.toMatchObject({ code: 'DATA_CORRUPT' });
 });
 
-test('a file cut short is found, and the way out is named', async () => {
+test('a truncated file is detected, and the remedy is named', async () => {
   const file = await written();
   await truncate(join(folder, NAME), 1000);
   await expect(readAll(file)).rejects.toMatchObject({ code: 'DATA_CORRUPT' });
   await expect(readAll(file)).rejects.toThrow(/remove its data directory/);
 });
 
-test('a missing file is told with its path', async () => {
+test('a missing file is reported with its path', async () => {
   const file = await written();
   await rm(join(folder, NAME));
   await expect(readAll(file)).rejects.toMatchObject({ code: 'DATA_CORRUPT' });
   await expect(readAll(file)).rejects.toThrow(join(folder, NAME));
 });
 
-test('a folder that cannot be read is told, and one that is not there yet has no snapshots', async () => {
+test('an unreadable directory is reported, and a missing one has no snapshots', async () => {
   await files.removeUnfinished();
   await writeFile(folder, 'a file in its place');
   await expect(files.removeUnfinished()).rejects.toThrow('ENOTDIR');

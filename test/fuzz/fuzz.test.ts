@@ -7,7 +7,7 @@ import { flagOf, TARGETS } from './targets.js';
 const SEED = Number(process.env['DCACHE_FUZZ_SEED'] ?? 1);
 const RUNS = 120;
 
-describe('spoilt input is read as what holds together, or refused with the documented error', () => {
+describe('corrupt input is decoded consistently, or refused with the documented error', () => {
   test.each(TARGETS)('$group: $name', async (target) => {
     const { read, refused } = await fuzz(target, SEED, RUNS);
     // A run that only ever comes to one of the two shows nothing.
@@ -16,7 +16,7 @@ describe('spoilt input is read as what holds together, or refused with the docum
   });
 });
 
-test('names of parsers are told apart when they are typed', () => {
+test('the names of parsers are distinguished on the command line', () => {
   expect(new Set(TARGETS.map(flagOf)).size).toBe(TARGETS.length);
 });
 

@@ -92,7 +92,7 @@ afterEach(async () => {
   await server.close();
 });
 
-test('messages of one turn arrive even if they are too large for one frame', async () => {
+test('the messages of one iteration arrive even if they are too large for one frame', async () => {
   const append = (index: number): PeerMessage => {
     const entry = { term: 1, index: index + 1, type: 'normal', data: new Uint8Array(40 * MIB) } as const;
     return { type: 'append', to: 2, from: 1, term: 1, prevIndex: index, prevTerm: 1, entries: [entry], commit: 0 };
@@ -102,7 +102,7 @@ test('messages of one turn arrive even if they are too large for one frame', asy
   expect(sender.broken).toBe(0);
 });
 
-test('a sender lets go of the file when the receiver refuses the snapshot half-way', async () => {
+test('a sender closes the file if the receiver refuses the snapshot half-way', async () => {
   let isOpen = false;
   async function* pieces(): AsyncGenerator<Uint8Array> {
     isOpen = true;

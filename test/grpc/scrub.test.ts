@@ -12,7 +12,7 @@ beforeEach(async () => {
 });
 afterEach(() => node.kill());
 
-it('tells how far the scrub is, and ends with what came of it', async () => {
+it('reports its progress, and ends with its result', async () => {
   const end = { ...PROGRESS, stripesDone: 10 };
   let finish: (progress: ScrubProgress) => void = () => undefined;
   node.scrubs = () => ({ progress: PROGRESS, done: new Promise((resolve) => (finish = resolve)) });
@@ -32,7 +32,7 @@ it('is refused with the reason', async () => {
   });
 });
 
-it('says so when the node stops on the way, or is not there', async () => {
+it('fails if the node stops meanwhile, or is unreachable', async () => {
   node.scrubs = () => ({ progress: PROGRESS, done: new Promise(() => undefined) });
   const result = scrubNode(node.address, () => void node.kill());
   await expect(result).rejects.toBeInstanceOf(DcacheError);

@@ -43,6 +43,6 @@ test('a client may be busy with itself for as long as ten seconds', async () => 
   expect(await keeps('clients', 10_000)).toBe(true);
 });
 
-test('a node that is silent for as long is let go', async () => {
+test('a node that is silent for as long is disconnected', async () => {
   expect(await keeps('nodes', 10_000)).toBe(false);
 });

@@ -54,7 +54,7 @@ afterEach(async () => {
 });
 
 test.each([-1, 0, 1, LIMITS.valuePieceBytes, LIMITS.valuePieceBytes + 1])(
-  'a value of the largest size that travels whole and %i bytes more comes back as it went',
+  'a value of the largest unsplit size and %i bytes more makes a round trip',
   async (more) => {
     const value = patterned(LIMITS.largeValueBytes + more, more);
     await ask(set('k', value));
@@ -131,7 +131,7 @@ describe('a staged batch', () => {
   });
 });
 
-describe('a request that is given up half-way', () => {
+describe('a request that is aborted half-way', () => {
   test('up: is definitely not done, and its memory is free for others', async () => {
     const limit = LIMITS.workingMemoryBytes / 2 + 1;
     const given = new AbortController();
@@ -144,7 +144,7 @@ describe('a request that is given up half-way', () => {
     expect(node.received.filter(({ type }) => type === 'set')).toHaveLength(1);
   });
 
-  test('down: the node lets go of the value', async () => {
+  test('down: the node releases the value', async () => {
     let released = 0;
     const value = {
       parts: [Buffer.alloc(8 * MIB, 1), Buffer.alloc(8 * MIB, 2)],
@@ -266,7 +266,7 @@ describe('the working memory of a node', () => {
     uploads.dropAll();
   });
 
-  test('is used until the request with the value is over', () => {
+  test('is held until the request with the value has ended', () => {
     const uploads = newUploads();
     uploads.announce(1, empty, 5, TIMEOUT_MS, false);
     uploads.onPiece(1, key('he'));
@@ -277,7 +277,7 @@ describe('the working memory of a node', () => {
     expect(memory.usedBytes).toBe(0);
   });
 
-  test('lets values that come whole go on as far as there is memory for their copies, the others behind them', async () => {
+  test('admits unsplit values as far as there is memory for their copies, and queues the others', async () => {
     const uploads = newUploads();
     const value = new Uint8Array(MIB);
     for (let id = 0; id < 7; id++) uploads.addWhole(id, set('k', value), TIMEOUT_MS, false);

@@ -40,7 +40,7 @@ beforeEach(async () => {
 
 afterEach(() => server.close(0));
 
-test('the largest value fits its message, whatever else is answered in the same turn', async () => {
+test('the largest value fits its message, whatever else is answered in the same iteration', async () => {
   const client = new SessionClient(address);
   const replies = await Promise.all(
     [MIB - 1, LIMITS.maxValueBytes].map((bytes) => client.execute(get(String(bytes)), 20_000, false)),

@@ -109,7 +109,7 @@ describe('a session', () => {
     nobody.close();
   });
 
-  test('takes thousands of requests of one turn', async () => {
+  test('takes thousands of requests in one iteration', async () => {
     const replies = Array.from({ length: 3_000 }, () => ask(GET));
     await arrive(3_000);
     for (const { resolve } of cache.asked) resolve(MISS);
@@ -129,7 +129,7 @@ describe('a session', () => {
     }
   });
 
-  test('answers a request that is not valid without troubling the cache, and goes on', async () => {
+  test('rejects an invalid request without passing it on, and continues', async () => {
     const failure = await failureOf(ask({ type: 'get', key: new Uint8Array(0) }));
     expect(failure).toMatchObject({ code: 'KEY_TOO_LARGE', outcome: 'not-done' });
     expect(cache.asked).toEqual([]);
@@ -146,7 +146,7 @@ describe('a session', () => {
     expect(await reply).toMatchObject({ code: 'NOT_ENOUGH_NODES', message: '1 of 3 nodes up' });
   });
 
-  test('tells the topology first, and again when it has changed', async () => {
+  test('sends the topology first, and again when it has changed', async () => {
     void failureOf(ask(GET));
     await waitFor('the topology is told', () => topologies.length === 1);
     cache.setTopology(raftTopology(['a:1', 'b:1'], 'b:1'));
@@ -156,7 +156,7 @@ describe('a session', () => {
 });
 
 describe('when a session breaks', () => {
-  test('a write that was under way is unknown, a read is not done', async () => {
+  test('a write in flight has an unknown outcome, and a read has no effect', async () => {
     const failures = [failureOf(ask(SET)), failureOf(ask(GET))];
     await arrive(2);
     await server.close(0);
@@ -164,7 +164,7 @@ describe('when a session breaks', () => {
     expect(await failures[1]).toMatchObject({ code: 'UNREACHABLE', outcome: 'not-done' });
   });
 
-  test('later requests connect anew', async () => {
+  test('later requests reconnect', async () => {
     const broken = failureOf(ask(GET));
     await arrive(1);
     await server.close(0);
@@ -178,7 +178,7 @@ describe('when a session breaks', () => {
     expect(await reply).toEqual(MISS);
   });
 
-  test('nobody there is told at once, and means not done', async () => {
+  test('a closed port is reported immediately, as not applied', async () => {
     await server.close(0);
     const failure = await beforeTimeout('the write fails', failureOf(ask(SET, LONG_TIMEOUT_MS)));
     expect(failure).toMatchObject({ code: 'UNREACHABLE', outcome: 'not-done' });
@@ -186,7 +186,7 @@ describe('when a session breaks', () => {
     expect(failure).not.toBeInstanceOf(SilentAddress);
   });
 
-  test('by its own closing, a write that was under way is unknown', async () => {
+  test('by its own closing, a write in flight has an unknown outcome', async () => {
     const failure = failureOf(ask(SET));
     await arrive(1);
     client.close();
@@ -195,7 +195,7 @@ describe('when a session breaks', () => {
   });
 });
 
-describe('a request that is given up', () => {
+describe('a request that is abandoned', () => {
   test('after its time, the outcome of a write is unknown', async () => {
     await client.prepare();
     const failures = [failureOf(ask(SET, 50)), failureOf(ask(GET, 50))];
@@ -211,7 +211,7 @@ describe('a request that is given up', () => {
     expect(client.pending).toBe(0);
   });
 
-  test('while it was under way, is unknown, and a late reply is not taken for another', async () => {
+  test('in flight has an unknown outcome, and its late reply is not mistaken for another', async () => {
     const abort = new AbortController();
     const failure = failureOf(client.execute(SET, MAX_WAIT_MS, false, abort.signal));
     await arrive(1);
@@ -235,7 +235,7 @@ describe('a node that stops', () => {
     await closed;
   });
 
-  test('says of requests that were on their way that they are definitely not done', async () => {
+  test('reports that requests still in transit are definitely not applied', async () => {
     const first = ask(GET);
     await arrive(1);
     cache.asked[0]?.resolve(MISS);
@@ -246,7 +246,7 @@ describe('a node that stops', () => {
     expect(cache.asked).toHaveLength(1);
   });
 
-  test('does not wait for clients that ask nothing', async () => {
+  test('does not wait for idle clients', async () => {
     const first = ask(GET);
     await arrive(1);
     cache.asked[0]?.resolve(MISS);

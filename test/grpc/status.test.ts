@@ -21,7 +21,7 @@ test.each(ERROR_CODES)('%s arrives as it left', (code) => {
   if (code !== 'INTERNAL') expect(received.message).toBe('what happened');
 });
 
-test('what was not expected tells the other side no more than that', () => {
+test('an unexpected error reveals no details to the peer', () => {
   const sent = toGrpcStatus(new TypeError('secret is undefined'));
   expect(sent.code).toBe(status.INTERNAL);
   expect(sent.details).not.toContain('secret');
@@ -36,13 +36,13 @@ test.each([
   [status.INTERNAL, 'OUTCOME_UNKNOWN'],
   [status.UNKNOWN, 'OUTCOME_UNKNOWN'],
   [status.DATA_LOSS, 'OUTCOME_UNKNOWN'],
-])('gRPC status %d of somebody else means %s', (grpcCode, code) => {
+])('the foreign gRPC status %d means %s', (grpcCode, code) => {
   const error = fromGrpcError(foreign(grpcCode), 'n2');
   expect(error.code).toBe(code);
   expect(error.message).toContain('n2');
 });
 
-test('a change whose connection broke may be done, unless the server has not looked at it or says so itself', () => {
+test('a change whose connection broke has an unknown outcome, unless the server has not read it or reports otherwise', () => {
   expect(lostChange(foreign(status.UNAVAILABLE, 'Connection dropped'), 'n2').code).toBe('OUTCOME_UNKNOWN');
   expect(lostChange(foreign(status.UNAVAILABLE, 'Stream refused by server'), 'n2').code).toBe('UNREACHABLE');
   const sent = toGrpcStatus(new DcacheError('NO_LEADER', 'an election is in progress'));

@@ -58,7 +58,7 @@ describe('a health check', () => {
   test.each([
     ['', [SERVING, NOT_SERVING]],
     ['mail.v1.Smtp', [SERVICE_UNKNOWN]],
-  ])('watched for "%s" tells %j', async (service, expected) => {
+  ])('watched for "%s" reports %j', async (service, expected) => {
     const call = client.makeServerStreamRequest('/grpc.health.v1.Health/Watch', same, same, asked(service));
     call.on('error', () => undefined); // it is cancelled below
     const reported: number[] = [];

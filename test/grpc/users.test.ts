@@ -39,7 +39,7 @@ test.each<UserSetting>([
   expect(asked.pop()).toStrictEqual(setting);
 });
 
-test('a user is removed by name, and listed without what its passwords are made of', async () => {
+test('a user is removed by name, and listed without its password hashes', async () => {
   await removeUser(address, 'app', 5_000);
   expect(asked.pop()).toBe('app');
   expect(await listUsers(address, 5_000)).toEqual([
@@ -47,7 +47,7 @@ test('a user is removed by name, and listed without what its passwords are made 
   ]);
 });
 
-test('a role that there is not is refused by name', () => {
+test('an unknown role is refused by name', () => {
   const request = { ...writeUserSetting({ name: 'app' }), role: 'root' };
   expect(() => readUserSetting(request)).toThrow('there is no role "root"; the roles are read, write, admin');
 });

@@ -62,7 +62,7 @@ describe.each([
   });
 });
 
-test('a node that serves and refills is healthy and not ready', async () => {
+test('a node that serves while it resyncs is healthy but not ready', async () => {
   const server = await start({ readiness: () => ({ ready: false, reason: 'in sync in 1 of 3 groups' }) });
   expect((await get(server, '/healthz')).status).toBe(200);
   expect((await get(server, '/readyz')).status).toBe(503);
@@ -84,7 +84,7 @@ test('/ is a page that loads and may do nothing but ask for what it shows', asyn
   expect(page).not.toMatch(/<link(?! rel="icon" href="data:,")|<script src|@import|url\(/);
 });
 
-test('/overview.json asks for what is newer than the page knows, and refuses what is no time', async () => {
+test('/overview.json returns what is newer than the given time, and refuses an invalid time', async () => {
   const asked: number[] = [];
   const server = await start({
     overview: (sinceMs) => {
@@ -153,7 +153,7 @@ describe('keys', () => {
     expect((await get(server, '/key.json?key=fruit')).status).toBe(405);
   });
 
-  test('are shown under no name that a stranger may have made to lead here, unless users say who they are', async () => {
+  test('are not shown under a foreign host name unless users authenticate', async () => {
     const server = await start({ keys, access, hostNames: ['cache.example.com'] });
     const as = (host: string): Promise<number | string> => ask(server, '/key.json', '{"key": "fruit"}', { host });
     expect(await as('evil.example.org:7401')).toBe(403);
@@ -180,7 +180,7 @@ describe('keys', () => {
   });
 });
 
-test('a failing collector is 500, and the log has the reason that the reply does not tell', async () => {
+test('a failing collector gives 500, and only the log has the reason', async () => {
   const server = await start({ metrics: () => Promise.reject(new Error('inner detail')) });
   const response = await get(server, '/metrics');
   expect(response.status).toBe(500);
@@ -188,8 +188,8 @@ test('a failing collector is 500, and the log has the reason that the reply does
   expect(logger.records).toMatchObject([{ level: 'error', fields: { path: '/metrics', error: 'inner detail' } }]);
 });
 
-describe('a port that cannot be had', () => {
-  test('is PORT_IN_USE, naming port and flag, when somebody listens there', async () => {
+describe('an unavailable port', () => {
+  test('is PORT_IN_USE with the port and flag if another process listens there', async () => {
     const { port } = await start();
     await expect(start({ port })).rejects.toMatchObject({
       code: 'PORT_IN_USE',
@@ -202,7 +202,7 @@ describe('a port that cannot be had', () => {
   });
 });
 
-test('listens on loopback unless told otherwise', async () => {
+test('listens on loopback by default', async () => {
   expect((await start()).host).toBe('127.0.0.1');
 });
 
@@ -220,7 +220,7 @@ test('refuses headers beyond 8 KiB', async () => {
 });
 
 describe('close', () => {
-  test('lets a request under way end', async () => {
+  test('lets a request in flight complete', async () => {
     let finish = (): void => undefined;
     const asked = new Promise<void>((resolveAsked) => {
       void start({
@@ -254,7 +254,7 @@ describe('close', () => {
   });
 });
 
-test('whoever keeps connections open for later does not keep a health check out', async () => {
+test('idle connections do not block a health check', async () => {
   const server = await start();
   const idle = Array.from({ length: 64 }, () => connect(server.port, '127.0.0.1').on('error', () => undefined));
   await Promise.all(idle.map((socket) => new Promise((resolve) => socket.once('connect', resolve))));

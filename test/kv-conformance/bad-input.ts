@@ -30,7 +30,7 @@ export function badInput({ library: client, bytes, endpoints }: KvContext): void
     ['increment', (key) => client().increment(key)],
     ['append', (key) => client().append(key, 'v')],
     ['getOrSet', (key) => client().getOrSet(key, () => 'v')],
-  ])('%s refuses an empty key, one that is too long, and what is no key', async (_name, ask) => {
+  ])('%s refuses a key that is empty, too long or of the wrong type', async (_name, ask) => {
     expect(await failure(ask(''))).toMatchObject({ code: 'KEY_TOO_LARGE', outcome: 'not-done' });
     const error = await failure(ask(tooLong));
     expect(error).toMatchObject({ code: 'KEY_TOO_LARGE', outcome: 'not-done' });
@@ -95,12 +95,12 @@ export function badInput({ library: client, bytes, endpoints }: KvContext): void
     refuses((key) => bytes().set(key, untyped(value)), { code: 'INVALID_ARGUMENT' }),
   );
 
-  test('text that no UTF-8 stands for, as a key and as a value', async () => {
+  test('text with a lone surrogate, as a key and as a value', async () => {
     await refuses((key) => client().set(key, 'half a pair: \ud83c'), { code: 'INVALID_ARGUMENT' });
     await refuses((key) => client().set(`${key}\udf52`, 'v'), { code: 'INVALID_ARGUMENT' });
   });
 
-  test('what JSON has no word for', async () => {
+  test('a value that JSON cannot represent', async () => {
     const json = new DcacheClient({ endpoints: endpoints(), codec: jsonCodec, timeoutMs: 15_000 });
     await refuses((key) => json.set(key, untyped(undefined)), { code: 'INVALID_ARGUMENT' });
     await refuses(
@@ -115,7 +115,7 @@ export function badInput({ library: client, bytes, endpoints }: KvContext): void
     await json.close();
   });
 
-  test('a value that is no text, read as text, is there but unreadable', async () => {
+  test('a binary value that is read as text exists but cannot be decoded', async () => {
     const key = freshKey();
     await bytes().set(key, Buffer.from([0xc3, 0x28]));
     expect(await failure(client().get(key))).toMatchObject({ code: 'VALUE_UNREADABLE' });
@@ -137,6 +137,6 @@ export function badInput({ library: client, bytes, endpoints }: KvContext): void
     refuses((key) => client().set(key, 'v', { timeoutMs }), { code: 'INVALID_ARGUMENT' }),
   );
 
-  test('a request that was given up before it was made', () =>
+  test('a request whose signal was aborted beforehand', () =>
     refuses((key) => client().set(key, 'v', { signal: AbortSignal.abort() }), { code: 'CANCELLED' }));
 }

@@ -13,13 +13,13 @@ export function lifetimes({ client }: KvContext): void {
       (value) => value === undefined,
     );
 
-  test('a key lives for ever unless told otherwise', async () => {
+  test('a key has no TTL by default', async () => {
     const key = freshKey();
     await client().set(key, 'v');
     expect(await client().ttl(key)).toBeNull();
   });
 
-  test('a key with a time to live ends by itself', async () => {
+  test('a key with a TTL expires', async () => {
     const key = freshKey();
     await client().set(key, 'v', { ttlMs: SHORT_MS });
     await gone(key);
@@ -38,7 +38,7 @@ export function lifetimes({ client }: KvContext): void {
     expect(await client().count()).toBe(before);
   });
 
-  test('ttl tells the time left', async () => {
+  test('ttl returns the remaining time', async () => {
     const key = freshKey();
     await client().set(key, 'v', { ttlMs: LONG_MS });
     const left = await client().ttl(key);
@@ -47,7 +47,7 @@ export function lifetimes({ client }: KvContext): void {
     expect(await client().inspect(key)).toMatchObject({ valueBytes: 1 });
   });
 
-  test('a set without a time to live takes it away', async () => {
+  test('a set without a TTL removes it', async () => {
     const key = freshKey();
     await client().set(key, 'v', { ttlMs: LONG_MS });
     await client().set(key, 'w');
@@ -114,7 +114,7 @@ export function lifetimes({ client }: KvContext): void {
     expect(await client().ttl(key)).toBeGreaterThan(0);
   });
 
-  test('an end can be given as a time', async () => {
+  test('an expiry can be given as an absolute time', async () => {
     const [key, other] = [freshKey(), freshKey()];
     await client().set(key, 'v', { endsAt: new Date(Date.now() + LONG_MS) });
     expect(await client().ttl(key)).toBeGreaterThan(LONG_MS - 60_000);
@@ -123,7 +123,7 @@ export function lifetimes({ client }: KvContext): void {
     expect(await client().ttl(other)).toBeGreaterThan(LONG_MS - 60_000);
   });
 
-  test('a time that is over ends a key at once', async () => {
+  test('an expiry time in the past deletes a key immediately', async () => {
     const key = freshKey();
     await client().set(key, 'v');
     expect(await client().expireAt(key, 1_000)).toBe(true);
@@ -134,7 +134,7 @@ export function lifetimes({ client }: KvContext): void {
     expect(await client().expireAt(key, 1_000)).toBe(false);
   });
 
-  test('expire can depend on the time to live that there is', async () => {
+  test('expire can depend on the current TTL', async () => {
     const key = freshKey();
     await client().set(key, 'v');
     expect(await client().expire(key, LONG_MS, { onlyIf: 'some' })).toBe(false);
@@ -147,7 +147,7 @@ export function lifetimes({ client }: KvContext): void {
     expect(await client().ttl(key)).toBeLessThanOrEqual(LONG_MS / 2 + 1_000);
   });
 
-  test('a value can be read and live on', async () => {
+  test('a read can extend the TTL', async () => {
     const key = freshKey();
     await client().set(key, 'v', { ttlMs: LONG_MS });
     expect(await client().getAndExpire(key, 2 * LONG_MS)).toBe('v');

@@ -54,7 +54,7 @@ export function manyKeys({ client, bytes, library, endpoints, manyKeys: largest 
     expect(found.map(({ key, value }) => [key, value]).sort()).toEqual(entries);
   });
 
-  test('a scan tells versions and the time left', async () => {
+  test('a scan returns versions and remaining TTLs', async () => {
     const prefix = freshKey('scan');
     const { version } = await library().set(prefix, 'v', { ttlMs: 600_000 });
     const [mortal] = await collect(library().scan({ prefix }));
@@ -86,7 +86,7 @@ export function manyKeys({ client, bytes, library, endpoints, manyKeys: largest 
     }
   });
 
-  test('keys that are there throughout a scan come, whatever is set and deleted meanwhile', async () => {
+  test('a scan returns every key that exists throughout, whatever is set and deleted meanwhile', async () => {
     const prefix = freshKey('scan');
     const steady = numbered(`${prefix}/steady`, 20);
     const doomed = numbered(`${prefix}/doomed`, 20);
@@ -111,14 +111,14 @@ export function manyKeys({ client, bytes, library, endpoints, manyKeys: largest 
     await bytes().mdel(found.map(({ key }) => key));
   });
 
-  test('a key that is no text can be scanned as bytes', async () => {
+  test('a binary key can be scanned as bytes', async () => {
     const prefix = freshKey('binary');
     const key = Buffer.concat([Buffer.from(prefix), Buffer.from([0xff])]);
     await client().set(key, 'v');
     expect(await collect(client().keys({ prefix, keyType: 'bytes' }))).toEqual([key]);
   });
 
-  test('a key that is no text cannot be scanned as text', async () => {
+  test('a binary key cannot be scanned as text', async () => {
     const prefix = freshKey('binary');
     await library().set(Buffer.concat([Buffer.from(prefix), Buffer.from([0xff])]), 'v');
     expect(await failure(collect(library().keys({ prefix })))).toMatchObject({ code: 'VALUE_UNREADABLE' });

@@ -59,7 +59,7 @@ export function numbersAndAppends({ client, bytes }: KvContext): void {
     expect(await client().get(key)).toBe('100');
   });
 
-  test('append adds at the end and tells the length in bytes', async () => {
+  test('append adds at the end and returns the length in bytes', async () => {
     const key = freshKey();
     expect(await client().append(key, 'ä')).toBe(2);
     expect(await client().append(key, '')).toBe(2);
@@ -104,7 +104,7 @@ export function numbersAndAppends({ client, bytes }: KvContext): void {
     expect(await part(4, 3)).toBe('');
   });
 
-  test('a value that several take away goes to one of them', async () => {
+  test('a value that several clients take goes to exactly one', async () => {
     const key = freshKey();
     await client().set(key, 'v');
     const taken = await Promise.all(Array.from({ length: 20 }, () => client().getAndDelete(key)));

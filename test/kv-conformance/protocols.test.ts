@@ -8,7 +8,7 @@ const SCENARIOS = readdirSync(import.meta.dirname)
   .map((name) => readFileSync(join(import.meta.dirname, name), 'utf8'))
   .join('\n');
 
-test('what a protocol is not held to is in the suite by that name', () => {
+test('every scenario that a protocol skips exists in the suite', () => {
   const names = PROTOCOLS.flatMap(({ leftOut }) => Object.keys(leftOut));
   expect(names.filter((name) => !SCENARIOS.includes(`('${name}'`))).toEqual([]);
 });

@@ -57,7 +57,7 @@ export function describeKv(
           if (!nodeIdentity.leavesOut('hashes')) describe('hashes', () => hashes(context));
           if (!nodeIdentity.leavesOut('transactions')) describe('transactions', () => transactions(context));
           if (!nodeIdentity.leavesOut('values in the making')) {
-            describe('values in the making', () => valuesInTheMaking(context));
+            describe('values that are being computed', () => valuesInTheMaking(context));
           }
           if (!isUpToLimits) return;
           // What is refused is refused before it matters who is up.

@@ -45,7 +45,7 @@ export function transactions({ library }: KvContext): void {
     expect(await move()).toBeUndefined();
   });
 
-  test('of several who change what they have seen, each is counted', async () => {
+  test('no update is lost among concurrent conditional transactions', async () => {
     const [a, b] = pair();
     const raise = async (): Promise<void> => {
       for (;;) {

@@ -37,7 +37,7 @@ export function valuesInTheMaking({ client, library, strangers }: KvContext): vo
     }
   });
 
-  test('so it is with large values', async () => {
+  test('the same holds for large values', async () => {
     const [key, large] = [freshKey(), 'x'.repeat(LIMITS.largeValueBytes + 1)];
     expect(await computed(key, large, () => stranger(1).delete(key))).toEqual([large, undefined]);
     expect(await computed(key, large, () => Promise.resolve())).toEqual([large, large]);

@@ -119,7 +119,7 @@ export function values({ client, bytes, library, strangers, endpoints, largeValu
     expect((await library().set(key, 'b')).version).toBeGreaterThan(large.version);
   });
 
-  test('a condition that fails tells the version of the value', async () => {
+  test('a failed condition returns the version of the value', async () => {
     const key = freshKey();
     expect(await library().set(key, 'a', { xx: true })).toMatchObject({ applied: false, version: 0 });
     const { version } = await library().set(key, 'a', { nx: true });
@@ -161,7 +161,7 @@ export function values({ client, bytes, library, strangers, endpoints, largeValu
     expect((await client().set(key, 'd')).old).toBeUndefined();
   });
 
-  test('getOld tells an empty value from none', async () => {
+  test('getOld distinguishes an empty value from a missing one', async () => {
     const key = freshKey();
     await client().set(key, '');
     expect((await client().set(key, 'b', { getOld: true })).old).toBe('');
@@ -177,7 +177,7 @@ export function values({ client, bytes, library, strangers, endpoints, largeValu
     expect(await library().exists(key)).toBe(false);
   });
 
-  test('of many who set a key that must not exist exactly one succeeds', async () => {
+  test('exactly one of many concurrent sets with nx succeeds', async () => {
     const key = freshKey();
     const names = Array.from({ length: 50 }, (_, i) => `client ${i}`);
     const results = await Promise.all(names.map((name) => client().set(key, name, { nx: true })));

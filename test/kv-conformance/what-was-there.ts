@@ -60,7 +60,7 @@ export function whatWasThere({ client, bytes, library, redis }: KvContext, befor
     expect(found.map(({ key, value }) => [key, value]).sort()).toEqual([...entries].sort());
   });
 
-  test('times to live go on', async () => {
+  test('TTLs keep running', async () => {
     const left = await client().ttl(before.lasting);
     expect(left).toBeGreaterThan(LONG_MS / 2);
     expect(left).toBeLessThanOrEqual(LONG_MS + 1_000);
@@ -69,7 +69,7 @@ export function whatWasThere({ client, bytes, library, redis }: KvContext, befor
     expect(await client().inspect(before.lasting)).toMatchObject({ valueBytes: 1, ttlMs: null });
   });
 
-  test('conditions look at the versions of then', async () => {
+  test('conditions use the earlier versions', async () => {
     const [versionOfA = 0, versionOfB = 0] = await versions();
     expect(await library().set(a, 'new', { nx: true })).toMatchObject({ applied: false, version: versionOfA });
     const changed = await library().set(a, 'new', { ifVersion: versionOfA, getOld: true });
@@ -82,7 +82,7 @@ export function whatWasThere({ client, bytes, library, redis }: KvContext, befor
     await library().set(b, values[1] ?? '');
   });
 
-  test('conditions look at what was set then', async () => {
+  test('conditions use the earlier values', async () => {
     expect((await client().set(a, 'new', { nx: true })).applied).toBe(false);
     expect(await client().set(a, 'new', { xx: true, getOld: true })).toMatchObject({ applied: true, old: values[0] });
     expect(await client().get(a)).toBe('new');
@@ -90,7 +90,7 @@ export function whatWasThere({ client, bytes, library, redis }: KvContext, befor
     expect(await client().exists(b)).toBe(false);
   });
 
-  test('it can be counted on, added to, and given an end', async () => {
+  test('it can be incremented, appended to, and given a TTL', async () => {
     expect(await client().increment(before.counter)).toBe(42n);
     expect(await client().append(c, '!')).toBe(VALUE_BYTES + 1);
     expect(await client().get(c)).toBe(`${values[2]}!`);

@@ -21,7 +21,7 @@ test.each([
   'local x local function set() x = 1 end return tostring(({ x, set() })[1])',
   "return select(2, pcall(function() return sum(3) + error('late' .. sum(2)) end)) .. sum(4)",
   'return select(2, xpcall(function() sum(3) error(4, 0) end, sum))',
-])('a script that pauses wherever it can comes to the same: %s', (text) => {
+])('a script that pauses wherever it can gives the same result: %s', (text) => {
   const interpreter = new Interpreter(0, true);
   const script = interpreter.compile(SUM + text);
   const plain = new Interpreter();

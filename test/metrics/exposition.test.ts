@@ -36,12 +36,12 @@ test('the order in which labels are written does not matter', () => {
   expect(samples(recorder)).toEqual(['dcache_requests_total{rpc="Get",code="OK"} 2']);
 });
 
-test('a counter refuses to go back', () => {
+test('a counter refuses to decrease', () => {
   const counter = new MetricsRecorder().counter('raftProposals', { result: 'accepted' });
   expect(() => counter.add(-1)).toThrow('a counter never decreases');
 });
 
-test('a gauge is read when somebody looks; a later reader replaces the earlier', () => {
+test('a gauge is read at each scrape, and a later reader replaces the earlier', () => {
   const recorder = new MetricsRecorder();
   let term = 1;
   recorder.gauge('raftTerm', {}, () => term);
@@ -90,7 +90,7 @@ test('a scrape adds the metrics of the process, once however many nodes there ar
   expect(body.endsWith('\n')).toBe(true);
 });
 
-test('processor time counts from the start of the process, not from the first scrape', async () => {
+test('CPU time counts from the start of the process, not from the first scrape', async () => {
   const { user, system } = process.cpuUsage();
   const { body } = await expose(new MetricsRecorder());
   const told = Number(/^process_cpu_seconds_total (\S+)$/m.exec(body)?.[1]);

@@ -9,7 +9,7 @@ function taken(budget: Budget, ...nodes: string[]): Charge {
   return charge;
 }
 
-test('no more nodes suffer than are tolerated, and those who do may be hit again', () => {
+test('no more nodes are affected than are tolerated, and affected ones may be hit again', () => {
   const budget = new Budget(2);
   taken(budget, 'n1');
   taken(budget, 'n2');
@@ -26,14 +26,14 @@ test('a link counts as one of its ends', () => {
   expect(budget.take(['n1', 'n3'])).toBeUndefined();
 });
 
-test('a node may not die while the other end of a link of its own may be away', () => {
+test('a node may not die while the other end of one of its links may be down', () => {
   const budget = new Budget(2);
   taken(budget, 'n3');
   taken(budget, 'n4', 'n5');
   expect(budget.take(['n4'])).toBeUndefined();
 });
 
-test('a node that is away for another reason counts, until all are seen in their places', () => {
+test('a node that is down for another reason counts until all are in sync', () => {
   const budget = new Budget(1);
   budget.observe(['n3'], 0);
   expect(budget.take(['n1'])).toBeUndefined();
@@ -41,7 +41,7 @@ test('a node that is away for another reason counts, until all are seen in their
   expect(budget.suffering).toEqual(['n3']);
 });
 
-test('what a node has gone through stays counted while a link of it is disturbed', () => {
+test("a node's earlier faults stay counted while one of its links is disturbed", () => {
   const budget = new Budget(2);
   const down = taken(budget, 'n1');
   const cut = taken(budget, 'n1', 'n2');
@@ -53,7 +53,7 @@ test('what a node has gone through stays counted while a link of it is disturbed
   expect(budget.isClear).toBe(true);
 });
 
-test('a fault is forgotten only when all are seen in their places a while after it was over', () => {
+test('a fault is forgotten only when all nodes are in sync a while after its end', () => {
   const budget = new Budget(1);
   const pause = taken(budget, 'n1');
   budget.observe([], LATER_MS);
@@ -65,7 +65,7 @@ test('a fault is forgotten only when all are seen in their places a while after 
   taken(budget, 'n2');
 });
 
-test('what concerns one node that nobody knows counts as one', () => {
+test('a fault of one unknown node counts as one', () => {
   const budget = new Budget(1);
   taken(budget);
   expect(budget.take(['n1'])).toBeUndefined();

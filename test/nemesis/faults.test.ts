@@ -30,7 +30,7 @@ test('the two ends of a link are different nodes', () => {
   }
 });
 
-test('those who suffer are hit more often', () => {
+test('affected nodes are hit more often', () => {
   const hitsOf = (texts: string[]): number => texts.filter((text) => text.includes('n3')).length;
   expect(hitsOf(drawMany(1, ['kill'], ['n3']))).toBeGreaterThan(1.2 * hitsOf(drawMany(1, ['kill'])));
 });

@@ -39,7 +39,7 @@ test('frames come out as they went in, wherever they were cut, and lie at multip
   );
 });
 
-test('memory that is given back is used again for frames of that size, and for none that is still looked at', () => {
+test('released memory is reused for frames of its size, and never while it is in use', () => {
   const LARGE_UNITS = 80 * 128;
   const sizes = fc.array(fc.integer({ min: 60 * 128, max: LARGE_UNITS }), { minLength: 2, maxLength: 5 });
   const places = fc.array(fc.nat(), { maxLength: 12 });
@@ -76,7 +76,7 @@ test('one large frame after the other lies in the same memory when it has been g
   expect(new Set(buffers).size).toBe(1);
 });
 
-test('what is read to where the reader says comes out as it went in, large payloads from where they were read to', () => {
+test("data that is read into the reader's buffers comes out unchanged, with large payloads in place", () => {
   const sizes = fc.array(fc.oneof(fc.nat(200), fc.nat(20 * 1024)), { minLength: 1, maxLength: 12 });
   fc.assert(
     fc.property(
@@ -111,7 +111,7 @@ test('what is read to where the reader says comes out as it went in, large paylo
   );
 });
 
-test('small payloads that nobody looks at any more take no new memory', () => {
+test('small payloads that are no longer in use take no new memory', () => {
   const reader = new FrameReader(MAX_PAYLOAD);
   const buffers = Array.from({ length: 1_000 }, (_, i) => {
     const [read] = reader.take(frameOf(100, i % 256));

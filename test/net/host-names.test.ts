@@ -24,7 +24,7 @@ function nameServer(): {
   };
 }
 
-test('a name is looked up once at a time, for all who ask', async () => {
+test('concurrent lookups of a name share one query', async () => {
   const server = nameServer();
   const names = new HostNames(server.lookUp);
   const answers = [names.resolve('two'), names.resolve('two')];

@@ -7,7 +7,7 @@ const OWN = { tlsCert: 'n1.pem', tlsKey: 'n1-key.pem' };
 const FILES = { cert: 'n1.pem', key: 'n1-key.pem', ca: 'ca.pem' };
 const securityOf = (options: NodeOptions) => resolveConfig(options, 1).security;
 
-test('nothing is protected unless somebody says so', () => {
+test('nothing is protected by default', () => {
   expect(securityOf({})).toBeUndefined();
   expect(securityOf({ ...OWN, tlsCa: 'ca.pem', tlsMode: 'off' })).toBeUndefined();
 });
@@ -35,7 +35,7 @@ test.each<[NodeOptions, RegExp]>([
   [{ tlsMode: 'require' }, /--cluster-secret-file, or --tls-cert/],
   [{ tlsMode: 'on' }, /off, prefer or require/],
   [{ clusterSecretFile: 'secret', nodeTlsCert: 'a', nodeTlsKey: 'b' }, /are mutually exclusive/],
-])('%j is refused with the way out', (options, message) => {
+])('%j is refused with a remedy', (options, message) => {
   expect(() => resolveConfig(options, 1)).toThrow(
     expect.objectContaining({ code: 'CONFIG_INVALID', message: expect.stringMatching(message) as string }),
   );

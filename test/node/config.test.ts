@@ -7,7 +7,7 @@ const resolve = (options: NodeOptions = {}, place = 1): ReturnType<typeof resolv
   resolveConfig({ mode: 'raft', ...options }, place);
 
 describe('without options', () => {
-  test('a node has everything from its place of the default layout', () => {
+  test('a node takes all settings from the default layout', () => {
     expect(resolve({}, 2)).toMatchObject({
       mode: 'raft',
       nodeId: 'n2',
@@ -77,7 +77,7 @@ test('an advertised IPv6 address is put into brackets once', () => {
   expect(resolve({ advertiseHost: '[fd00::1]' }).advertiseHost).toBe('[fd00::1]');
 });
 
-test('a node that can be reached from elsewhere knows', () => {
+test('a node detects that it is reachable from other machines', () => {
   expect(isExposed(resolve())).toBe(false);
   expect(isExposed(resolve({ listen: '10.0.0.1:7101' }))).toBe(true);
   expect(isExposed(resolve({ controlListen: '10.0.0.1:7201' }))).toBe(true);

@@ -15,7 +15,7 @@ test.each([
   expect(resolveDataDir(path, '/home/ann')).toBe(folder);
 });
 
-test.each(['~bob/data', '$DATA/n1', '/srv/${NODE}'])('%s is refused: nobody would find that folder', (path) => {
+test.each(['~bob/data', '$DATA/n1', '/srv/${NODE}'])('%s is refused, because it would create a misleading directory', (path) => {
   expect(() => resolveDataDir(path, '/home/ann')).toThrow('only a leading ~ or $HOME is expanded');
 });
 

@@ -5,7 +5,7 @@ import type { NodeOptions } from '../../src/node/node-options.js';
 const resolve = (options: NodeOptions = {}, place = 1): NodeConfig => resolveConfig({ mode: 'ecc', ...options }, place);
 
 describe('without options', () => {
-  test('there are five nodes with RS(3, 2), and a data port at each place', () => {
+  test('there are five nodes with RS(3, 2), each with a data port', () => {
     const { founders, dataFolder, ecc } = resolve({}, 2);
     expect(founders.map(({ nodeId }) => nodeId)).toEqual(['n1', 'n2', 'n3', 'n4', 'n5']);
     expect(dataFolder).toBe('.dcache/ecc/n2');
@@ -56,7 +56,7 @@ test('nodes of a layout of their own are counted for the code', () => {
   expect(resolve({ id: 'a', peers }).ecc).toMatchObject({ k: 2, m: 1 });
 });
 
-test('a node whose data port can be reached from elsewhere knows', () => {
+test('a node detects that its data port is reachable from other machines', () => {
   expect(isExposed(resolve())).toBe(false);
   expect(isExposed(resolve({ dataListen: '10.0.0.1:7301' }))).toBe(true);
 });

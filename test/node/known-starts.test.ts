@@ -24,7 +24,7 @@ afterEach(async () => {
 const viewOf = (...missing: string[]): ClusterView =>
   ({ nodeId: 'n1', members: ['n1', 'n2', 'n3'].map((nodeId) => ({ nodeId })), missing }) as unknown as ClusterView;
 
-test('what a node has said last is known after this one was started anew', async () => {
+test('the last start command of a peer is known after this node restarts', async () => {
   starts.hear({ nodeId: 'n3', startCommand: 'dcache node start --id n3 --data-dir /a' });
   starts.hear({ nodeId: 'n3', startCommand: 'dcache node start --id n3 --data-dir /b' });
   await starts.saved;
@@ -33,7 +33,7 @@ test('what a node has said last is known after this one was started anew', async
   expect(again.commandOf('n2')).toBe('');
 });
 
-test('a node of an earlier release says nothing, and a spoilt file is no obstacle', () => {
+test('a node of an earlier release reports none, and a corrupt file is ignored', () => {
   starts.hear({ nodeId: 'n3', startCommand: '' });
   expect(starts.commandOf('n3')).toBe('');
   writeFileSync(join(folder, 'start-commands.json'), '{"n3": "dca');

@@ -35,7 +35,7 @@ describe('the memory limit of a cgroup', () => {
 });
 
 describe('without --max-memory', () => {
-  test('the limit leaves room for the process, as docs/operations/sizing.md lists it', () => {
+  test('the limit leaves memory for the process, as docs/operations/sizing.md lists it', () => {
     expect([260, 512, 1_024, 4_096, Infinity].map((mib) => limitMib(mib))).toEqual([44, 161, 622, 3_387, Infinity]);
   });
 
@@ -53,7 +53,7 @@ describe('without --max-memory', () => {
     expect(() => limitMib(Infinity, { eviction: 'lru' })).toThrow('nothing would ever be evicted');
   });
 
-  test('the limit rises to existing data, and for a refill only up to the cgroup limit', () => {
+  test('the limit rises to existing data, and for a resync only up to the cgroup limit', () => {
     const rules = new DerivedMemoryRules(
       { maxBytes: 161 * MIB, policy: 'noeviction' },
       { limitBytes: 512 * MIB, nodes: 1 },

@@ -31,7 +31,7 @@ function under(maxBytes: number, isClusterServing = false): Persistence {
   return new Persistence({ ...node, ...unused, persist: () => 'stop', heldBytes: () => 1, print: () => undefined });
 }
 
-test('a disk is held against the memory cap from the start', async () => {
+test('the free disk space is compared with the memory limit from the start', async () => {
   const lacks = [];
   for (const persistence of [under(Infinity), under(2 ** 60)]) {
     await persistence.start();
@@ -50,7 +50,7 @@ test('values that do not fit under the cap keep the node from starting, and stay
   expect(next.restoredImages.passOn()[0]?.incarnations).toEqual([...IMAGE.incarnations, life(1, 3).incarnation]);
 });
 
-test('what would only have spared a transfer gives way, once the folder is this process’s', async () => {
+test('files that would only spare a transfer are dropped, once this process owns the directory', async () => {
   await under(Infinity).write([{ ...IMAGE, incarnations: [] }]);
   const file = join(dataFolder, 'values', 'group-3');
   const next = under(1_000);
@@ -61,7 +61,7 @@ test('what would only have spared a transfer gives way, once the folder is this 
   expect(existsSync(file)).toBe(false);
 });
 
-test('the image of a node that had handed over gives way to a lower cap', async () => {
+test('the image of a node that had handed over is dropped under a lower limit', async () => {
   await under(Infinity).write([{ ...IMAGE, hasDeparted: true }]);
   const next = under(1_000);
   await next.read();

@@ -27,7 +27,7 @@ const VIEW: ClusterView = {
 const inRaftMode = (currentView: ClusterView | undefined): SlotOwnersOfNode =>
   new SlotOwnersOfNode('n1', 'h1:7601', { currentView, map: undefined, appliedIndex: 0 });
 
-test('in ecc mode each partition belongs to the node that leads it, and that is made once for each map', () => {
+test('in ecc mode each partition belongs to its primary, which is computed once per map', () => {
   const known = { currentView: VIEW, map: newMap(2, 1), appliedIndex: 7 };
   const owners = new SlotOwnersOfNode('n1', 'h1:7601', known);
   const { current } = owners;

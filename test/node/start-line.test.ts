@@ -9,13 +9,13 @@ import { startLine } from '../../src/node/start-line.js';
 
 const lineOf = (options: NodeOptions, place = 1): string => startLine(options, resolveConfig(options, place), 'dcache');
 
-test('a node of the default layout names its place, its code and its data folder', () => {
+test('a node of the default layout names its id, its code and its data directory', () => {
   expect(lineOf({ nodes: 3 }, 2)).toBe(
     `dcache node start --id n2 --mode ecc --nodes 3 --k 2 --m 1 --data-dir ${resolve('.dcache/ecc/n2')}`,
   );
 });
 
-test('whatever else it was started with is there: addresses, memory, files by absolute paths; what is so by default is not', () => {
+test('all other settings that differ from the defaults are included, with absolute paths', () => {
   const own = { id: 'a', mode: 'raft', peers: ['a=10.0.0.1:7201', 'b=10.0.0.2:7201'], dataDir: "/srv/ann's" };
   const addresses = { listen: '10.0.0.1:7101', controlListen: '10.0.0.1:7201', redisListen: 'off' };
   const files = { tlsCert: 'tls/a.crt', tlsKey: '/tls/a.key', tlsCa: 'tls/ca.crt' };
@@ -37,6 +37,6 @@ test('what is in a configuration file stays there, but for paths that depend on 
   expect(line).not.toContain('--max-memory');
 });
 
-test('it takes no place again, and nobody starts again what is typed', () => {
+test('it omits the flags that apply only to the original start', () => {
   expect(lineOf({ replace: true, supervised: true })).not.toMatch(/--replace|--supervised/);
 });

@@ -150,7 +150,7 @@ const RIVALS = ['redis', 'memcached', 'etcd'] as const;
 const installed = RIVALS.filter((name) => notInstalled([name]).length === 0);
 
 test(
-  'a comparison starts whatever is installed, asks all the same, and leaves nothing',
+  'a comparison starts every installed system, sends all the same requests, and cleans up',
   { ...needs(`one of ${RIVALS.join(', ')}`, installed.length > 0), timeout: SCENE_TIMEOUT_MS },
   () =>
     playScene(async (scene) => {

@@ -82,7 +82,7 @@ describe(
       expect(printed).toMatch(/^cherry\nprogram cherry\nn2 may join.*\nn2 is no longer a member\nall have ended\n$/);
     });
 
-    test('nodes find each other by name, though a name server keeps silent about the names of others', async () => {
+    test('nodes find each other by name, although the name server does not answer for other names', async () => {
       const printed = await apart(`
       { echo nameserver 127.0.0.1; echo options timeout:30 attempts:5; } > resolv.conf; mount --bind resolv.conf /etc/resolv.conf
       echo 127.0.0.1 localhost three four five > hosts; mount --bind hosts /etc/hosts

@@ -18,7 +18,7 @@ import { Load } from './load/load.js';
 describe.sequential('the default layout', () => {
   beforeAll(takeDefaultPorts);
 
-  test('three nodes started without --id take the first free places; one alone says what is missing', async () => {
+  test('three nodes started without --id take the first free ids, and one alone reports what is missing', async () => {
     await playScene(async (scene) => {
       useDefaultLayout(scene, 3);
       const first = scene.spawn('first', ['node', 'start', '--mode', 'raft']);
@@ -129,7 +129,7 @@ describe.sequential('the default layout', () => {
     },
   );
 
-  test('a node that nobody would start again is not restarted, nor one that could not be done without', async () => {
+  test('a node without a supervisor is not restarted, nor one that the cluster needs', async () => {
     await playScene(async (scene) => {
       useDefaultLayout(scene, 3);
       const [one, two, three] = ['n1', 'n2', 'n3'].map((id) =>
@@ -192,7 +192,7 @@ describe.sequential('the default layout', () => {
     });
   });
 
-  test('a second cluster runs beside the first, and whatever says how to start a dead node of it says the same', async () => {
+  test('a second cluster runs beside the first, and all hints give the same start command for its dead node', async () => {
     await playScene(async (scene) => {
       const own = ['--base-port', '8100'];
       const first = scene.spawn('first', ['cluster', 'start', '--mode', 'raft', '--nodes', '1']);

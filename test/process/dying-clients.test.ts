@@ -59,7 +59,7 @@ test.each<[string, ClusterShape]>([
   ['raft mode', { mode: 'raft', nodes: 3 }],
   ['ecc mode', { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } }],
 ])(
-  'a client that is killed while it writes leaves nothing half and nothing locked in %s',
+  'a client that is killed while it writes leaves no partial write and no lock in %s',
   { timeout: SCENE_TIMEOUT_MS },
   (_, shape) =>
     playScene(async (scene) => {

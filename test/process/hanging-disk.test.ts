@@ -17,7 +17,7 @@ test.each([
   { mode: 'ecc', flags: { persist: 'always' } },
   { mode: 'raft', flags: {} },
 ] as const)(
-  'in $mode mode a leader whose disk hangs steps out and says why, the others serve, and it returns with its disk',
+  'in $mode mode a leader whose disk hangs steps down with the reason, the others serve, and it returns with its disk',
   { ...NEEDS_LINUX, timeout: SCENE_TIMEOUT_MS },
   ({ mode, flags }) =>
     playScene(

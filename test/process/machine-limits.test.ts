@@ -137,7 +137,7 @@ describe('under a cgroup limit', needs('root, for a mount namespace', MAY_MOUNT)
       expect(await readAll(scene, scene.client(), KEYS)).toEqual(KEYS);
     }));
 
-  test.each([ECC, RAFT])('$mode mode: data above the derived limit survive a restart and a refill', (shape) =>
+  test.each([ECC, RAFT])('$mode mode: data above the derived limit survive a restart and a resync', (shape) =>
     withScene(shape, async (scene) => {
       const untilWhole = (): Promise<unknown> => (shape.mode === 'ecc' ? untilRedundant(scene) : scene.untilServing());
       await scene.startAll({ 'max-memory': 'off' });

@@ -63,7 +63,7 @@ async function isFed(scene: Scene): Promise<boolean | undefined> {
 const untilFed = (scene: Scene): Promise<boolean> => scene.until('a place moves to n4', () => isFed(scene));
 
 test(
-  'a place that moves to a node which hangs is given up, and moves there when that goes on',
+  'a move to a node that hangs is aborted, and repeated when the node resumes',
   { timeout: SCENE_TIMEOUT_MS },
   () =>
     moveScene(async (scene) => {
@@ -77,7 +77,7 @@ test(
 
 // A limit on the size of files stands in for a full disk, and only Linux can set it for a process that runs.
 test(
-  'a node whose disk is full while a place moves to it ends, and says why',
+  'a node whose disk is full while a position moves to it exits with the reason',
   { ...NEEDS_LINUX, timeout: SCENE_TIMEOUT_MS },
   () =>
     moveScene(async (scene) => {

@@ -61,7 +61,7 @@ test(
     }, RS_3_2),
 );
 
-test('whoever looks up a key at the page of any node gets its value, and the keys that begin alike', () =>
+test('a key lookup on the dashboard of any node shows its value, and the keys with that prefix', () =>
   playScene(async (scene) => {
     await scene.startAll();
     await setText(scene.client(), 'user:7', 'Ann');

@@ -74,7 +74,7 @@ test('a value that was forgotten in a loop is not the rest of its list', NEEDS_L
   expect(err).toContain('such as the input of a loop');
 });
 
-test('a value that was forgotten in a loop over a pipe is told of, and no value that is usually piped', async () => {
+test('a value that is missing in a loop over a pipe causes a warning, and a usual piped value does not', async () => {
   const loop = `printf 'p1\\np2\\np3\\n' | while read -r k; do dcache kv set "$k" $VALUE; done`;
   const note = 'the value came from stdin: several lines, 6 bytes\n';
   expect(await shell(loop)).toEqual({ exitCode: 0, out: 'OK\n', err: note });
@@ -85,7 +85,7 @@ test('a value that was forgotten in a loop over a pipe is told of, and no value 
   expect(await shell(usual)).toEqual({ exitCode: 0, out: 'OK\n'.repeat(5), err: '' });
 });
 
-test('a command ends when nobody reads its output any more, and that is no failure', async () => {
+test('a command exits successfully when its output is closed', async () => {
   for (const args of ['kv scan', 'kv dump', '--help', 'cluster status --watch']) {
     const child = start(args.split(' '));
     child.stdout.once('data', () => child.stdout.destroy());
@@ -93,7 +93,7 @@ test('a command ends when nobody reads its output any more, and that is no failu
   }
 });
 
-test('a full disk behind stdout is told, and what was asked for is done', NEEDS_DEV_FULL, async () => {
+test('a full disk behind stdout is reported, and the request is still executed', NEEDS_DEV_FULL, async () => {
   const full = openSync('/dev/full', 'w');
   const child = start(['kv', 'set', 'told', 'nobody'], ['ignore', full, 'pipe']);
   closeSync(full);

@@ -52,8 +52,8 @@ function start(command: string, args: readonly string[], stdio: StdioOptions, en
 const serves = (id: Id): Promise<unknown> =>
   until(`${id} serves`, async () => (await cluster.status(id))?.nodes.some(({ role }) => role === 'leader'));
 
-describe('a node whose log nobody reads', () => {
-  test('goes on when the reader has gone, and stops in good order', async () => {
+describe('a node whose log has no reader', () => {
+  test('continues when the reader has exited, and stops cleanly', async () => {
     const { child, ended } = start(process.execPath, nodeCommand('n1'), ['ignore', 'ignore', 'pipe']);
     await serves('n1');
     child.stderr?.destroy();
@@ -94,7 +94,7 @@ describe('a node whose log nobody reads', () => {
     expect(await ended).toBe(0);
   });
 
-  test('stops in good order when its terminal is closed', needs('script from util-linux', HAS_TERMINALS), async () => {
+  test('stops cleanly when its terminal is closed', needs('script from util-linux', HAS_TERMINALS), async () => {
     const told = join(cluster.folder, 'exit-code');
     const command = [process.execPath, ...nodeCommand('n3')].join(' ');
     const { child } = start('script', ['-qec', `trap '' HUP; ${command}; echo $? > ${told}`, '/dev/null'], 'pipe');
@@ -114,7 +114,7 @@ describe('a node whose log nobody reads', () => {
   });
 });
 
-test('a command that cannot say what is wrong says it with its exit code', async () => {
+test('a command that cannot print its error still has its exit code', async () => {
   const { child, ended } = start(process.execPath, [DCACHE, 'kv', 'gte'], ['ignore', 'ignore', 'pipe']);
   child.stderr?.destroy();
   expect(await ended).toBe(2);

@@ -152,7 +152,7 @@ describe('a response that arrives when the log has changed', () => {
     expect(node.logTerms).toEqual([2, 2]);
   });
 
-  it('is not fooled when the first entries come back after others had their place (ABA)', () => {
+  it('is not misled when the first entries return after others had replaced them (ABA)', () => {
     const node = asyncNode();
     node.step(append(2, 1, [1, 1]));
     const first = takeAppend(node);
@@ -172,7 +172,7 @@ describe('a response that arrives when the log has changed', () => {
     expect(node.logTerms).toEqual([1, 1]);
   });
 
-  it('after a change of term is made good by the next write', () => {
+  it('after a change of term is corrected by the next write', () => {
     const node = asyncNode();
     node.step(append(2, 1, [1, 1]));
     const old = takeAppend(node);

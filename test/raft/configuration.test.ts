@@ -35,7 +35,7 @@ describe('a single change', () => {
 });
 
 describe('a joint change', () => {
-  it('keeps the old voters as the outgoing half and leaves them when it is over', () => {
+  it('keeps the old voters as the outgoing half, and drops them when it ends', () => {
     const joint = changed(base, 'auto', { type: 'add-voter', id: 5 }, { type: 'remove', id: 1 });
     expect(joint).toEqual({ ...base, voters: [2, 3, 5], votersOutgoing: [1, 2, 3], autoLeave: true });
     expect(changed(joint, 'auto')).toEqual({ ...base, voters: [2, 3, 5] });
@@ -53,7 +53,7 @@ describe('a joint change', () => {
   });
 });
 
-describe('what cannot be', () => {
+describe('an invalid change', () => {
   const joint = changed(base, 'joint-explicit', { type: 'add-voter', id: 5 });
   it.each([
     ['a second change while the first is joint', joint, change('auto', { type: 'add-voter', id: 6 }), 'already-joint'],

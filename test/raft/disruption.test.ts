@@ -39,7 +39,7 @@ describe('check quorum', () => {
     expect(node.core.vote).toBe(3);
   });
 
-  it('a follower whose leader was late, and there all the same, waits longer for it the next time', () => {
+  it('a follower whose leader was late but alive waits longer the next time', () => {
     const node = new TestNode(1, { voters: VOTERS, checkQuorum: true, preVote: true, maxTimeoutFactor: 4 });
     const ticksUntilCampaign = (): number => {
       for (let ticks = 1; ; ticks++) {
@@ -117,7 +117,7 @@ describe('pre-vote', () => {
     expect(node.term).toBe(0);
   });
 
-  it('a rejection brings a candidate to the term of the node that knows better', () => {
+  it('a rejection brings a candidate to the higher term of the voter', () => {
     const network = Network.of(2, { preVote: true });
     const [ahead, behind] = [network.node(1), network.node(2)];
     ahead.receive(heartbeat(2, 5));
@@ -144,7 +144,7 @@ describe('pre-vote', () => {
       return new TestNode(3, { voters: VOTERS, preVote: true, log: node.logTerms, term, vote, commit });
     }
 
-    it('a node with a newer term and a shorter log can elect nobody alone, and is elected by nobody', () => {
+    it('a node with a newer term and a shorter log can neither elect a leader alone nor be elected', () => {
       const network = migrating();
       network.campaign(3);
       network.campaign(2);

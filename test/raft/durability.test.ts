@@ -45,7 +45,7 @@ describe('a Ready', () => {
     expect(ready.mustSync).toBe(false);
   });
 
-  it('tells soft and hard state only when they have changed', () => {
+  it('has soft and hard state only when they have changed', () => {
     const node = new TestNode(1, { voters: VOTERS });
     node.receive(append);
     node.step({ type: 'heartbeat', from: 2, term: 1, commit: 0, readCounter: 0 });
@@ -53,8 +53,8 @@ describe('a Ready', () => {
   });
 });
 
-describe('the own vote', () => {
-  it('does not elect anybody before it is durable', () => {
+describe("a node's own vote", () => {
+  it('does not elect it before it is durable', () => {
     const node = new TestNode(1, { voters: [1] });
     node.raw.campaign();
     node.raw.ready();
@@ -82,7 +82,7 @@ describe('the own vote', () => {
   });
 });
 
-describe('the own copy of an entry', () => {
+describe("the leader's own copy of an entry", () => {
   it('does not count for a commit before it is durable', () => {
     const leader = new TestNode(1, { voters: VOTERS }).becomeLeader();
     leader.propose('x');

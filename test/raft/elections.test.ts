@@ -54,7 +54,7 @@ describe.each([false, true])('with pre-vote %s', (preVote) => {
     for (const node of nodes) expect(node.logTerms).toEqual([1, 3]);
   });
 
-  it('a candidate with a stale log loses, and catches up from whoever leads', () => {
+  it('a candidate with a stale log loses, and catches up from the leader', () => {
     const network = Network.of(3, { preVote });
     network.isolate(1);
     network.campaign(2);
@@ -79,7 +79,7 @@ describe('votes', () => {
     expect(node.core.vote).toBe(2);
   });
 
-  it('a follower of a leader gives its vote in that term to nobody else', () => {
+  it('a follower of a leader votes for no other node in that term', () => {
     const node = new TestNode(1, { voters: VOTERS });
     node.receive(heartbeat(2, 1));
     expect(ofType(node.receive(voteRequest(3, 1, { index: 9, term: 1 })), 'vote-response')).toMatchObject([

@@ -12,7 +12,7 @@ function leader(options: NodeOptions = {}): TestNode {
 const progressOf = (node: TestNode, id: number) => node.raw.status().peers.find((peer) => peer.id === id);
 const answer = { type: 'heartbeat-response', from: 2, term: 1, readCounter: 0 } as const;
 
-describe('the window of messages under way', () => {
+describe('the window of messages in flight', () => {
   it('is filled without waiting for answers, and no further', () => {
     const node = leader({ maxInflightAppends: 3 });
     for (const text of ['a', 'b', 'c', 'd', 'e']) node.propose(text);

@@ -76,7 +76,7 @@ describe('a transfer of leadership', () => {
     expect(leader.propose('x').type).toBe('appended');
   });
 
-  it('refuses proposals while it is under way', () => {
+  it('refuses proposals while it is in progress', () => {
     const network = group();
     network.isolate(3);
     const leader = network.node(1);
@@ -96,7 +96,7 @@ describe('a transfer of leadership', () => {
     expect(leader.propose('x').type).toBe('appended');
   });
 
-  it('is given up when the chosen one is removed', () => {
+  it('is aborted when the target is removed', () => {
     const network = group();
     const leader = network.node(1);
     network.isolate(3);
@@ -106,7 +106,7 @@ describe('a transfer of leadership', () => {
     expect(leader.raw.status().leadTransferee).toBe(0);
   });
 
-  it('is given up when the chosen one becomes a learner', () => {
+  it('is aborted when the target becomes a learner', () => {
     const network = group();
     const leader = network.node(1);
     network.isolate(3);
@@ -123,7 +123,7 @@ describe('a transfer of leadership', () => {
     expect(leader.raw.status().leadTransferee).toBe(0);
   });
 
-  it('to the same follower again does not start its timeout anew', () => {
+  it('to the same follower again does not restart its timeout', () => {
     const network = group();
     network.isolate(3);
     const leader = network.node(1);
@@ -134,7 +134,7 @@ describe('a transfer of leadership', () => {
     expect(leader.raw.status().leadTransferee).toBe(0);
   });
 
-  it('to another follower replaces the one under way', () => {
+  it('to another follower replaces the one in progress', () => {
     const network = group();
     network.isolate(3);
     const leader = network.node(1);
@@ -144,7 +144,7 @@ describe('a transfer of leadership', () => {
     expect(network.leaders).toEqual([2]);
   });
 
-  it('that the chosen one cannot finish is made good by the next election', () => {
+  it('that the target cannot finish is resolved by the next election', () => {
     const network = group();
     network.drop(({ type, from }) => type === 'vote' && from === 3);
     network.node(1).raw.transferLeader(3);

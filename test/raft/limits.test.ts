@@ -90,7 +90,7 @@ describe('proposals elsewhere than on the leader', () => {
     expect(strict.propose('x')).toEqual({ type: 'dropped', reason: 'forwarding-disabled' });
   });
 
-  it('are told apart by term and index on the leader', () => {
+  it('are distinguished by term and index on the leader', () => {
     const leader = new TestNode(1, { voters: [1, 2, 3] }).becomeLeader();
     expect(leader.propose('a')).toEqual({ type: 'appended', term: 1, index: 2 });
     expect(leader.propose('b')).toEqual({ type: 'appended', term: 1, index: 3 });

@@ -123,7 +123,7 @@ describe('where another log may match', () => {
 });
 
 describe('what is written', () => {
-  it('is let go of only if it is still what the log says', () => {
+  it('is released only if it still matches the log', () => {
     const unstable = new Unstable(1);
     unstable.truncateAndAppend([entry(1, 1), entry(2, 1)]);
     unstable.acceptInProgress();
@@ -160,7 +160,7 @@ describe('a committed membership change', () => {
     expect(log.hasUnappliedConfChange()).toBe(false);
   });
 
-  it('that has been compacted was applied, though the log has not been told yet', () => {
+  it('that has been compacted was applied, although the log has not been notified yet', () => {
     const storage = new MemoryStorage();
     storage.append([entry(1, 1), change, entry(3, 1)]);
     const log = new RaftLog(storage, ALL);

@@ -41,7 +41,7 @@ describe('a membership change', () => {
     expect(leader.conf.learners).toEqual([2]);
   });
 
-  it('is refused while an earlier one may not be applied, and an empty entry takes its place', () => {
+  it('is refused while an earlier one may be unapplied, and is replaced by an empty entry', () => {
     const leader = leaderOf(VOTERS);
     leader.proposeChanges({ type: 'add-voter', id: 4 });
     const refused = leader.proposeChanges({ type: 'add-voter', id: 5 });
@@ -219,7 +219,7 @@ describe('a member that leaves', () => {
     expect(leader.step(accepted(2, 1, leader.lastIndex))).toBe('unknown-peer');
   });
 
-  it('and leads: it goes on without counting itself, and takes no more proposals', () => {
+  it('as the leader continues without counting itself, and takes no more proposals', () => {
     const leader = leaderOf([1, 2, 3]);
     leader.proposeChanges({ type: 'remove', id: 1 });
     commitWith(leader, 2);
@@ -230,7 +230,7 @@ describe('a member that leaves', () => {
   it.each([
     ['removed', { type: 'remove', id: 1 }],
     ['made a learner', { type: 'add-learner', id: 1 }],
-  ] as const)('and leads, is %s and steps down if that is configured', (_, single) => {
+  ] as const)('as the leader is %s, and steps down if that is configured', (_, single) => {
     const leader = leaderOf([1, 2, 3], { stepDownOnRemoval: true });
     leader.proposeChanges(single);
     commitWith(leader, 2);

@@ -281,7 +281,7 @@ describe('5.3 log replication', () => {
 });
 
 describe('5.4.1 election restriction', () => {
-  it.each([[[1]], [[1, 2]]])('a vote request tells the last entry of the log %j', (log) => {
+  it.each([[[1]], [[1, 2]]])('a vote request names the last entry of the log %j', (log) => {
     const node = new TestNode(1, { voters: VOTERS, log });
     node.raw.campaign();
     const requests = ofType(node.settle(), 'vote');

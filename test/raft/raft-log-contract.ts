@@ -215,7 +215,7 @@ export function describeRaftLog(name: string, newDisk: () => LogDisk): void {
       expect(log.snapshot()).toMatchObject({ metadata: { index: 4 } });
     });
 
-    test('the whole log can be compacted away and go on', async () => {
+    test('the whole log can be compacted and then continued', async () => {
       log.append(batch({ hardState: { term: 1, vote: 0, commit: 3 }, entries: entriesOf(1, 4, 1) }));
       log.recordSnapshot(snapshotAt(3, 1));
       log.compact(3);

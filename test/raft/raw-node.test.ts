@@ -20,12 +20,12 @@ describe('a restarted node', () => {
     expect(node.appliedText).toEqual(['a']);
   });
 
-  it('has nothing to tell that its shell does not know', () => {
+  it('has no Ready, because its shell knows its state', () => {
     const node = new TestNode(1, { voters: VOTERS, log: [1, 1], commit: 0 });
     expect(node.raw.hasReady()).toBe(false);
   });
 
-  it('goes on after what its state machine has applied', () => {
+  it('continues after what its state machine has applied', () => {
     const node = new TestNode(1, { voters: VOTERS, log: [1, 1, 1], commit: 3, applied: 2 });
     expect(node.raw.ready().committedEntries.map(({ index }) => index)).toEqual([3]);
   });
@@ -35,7 +35,7 @@ describe('a restarted node', () => {
     expect(node.committed).toBe(2);
   });
 
-  it('forgets its leader and gives nobody a lease', () => {
+  it('forgets its leader and honours no lease', () => {
     const node = new TestNode(1, { voters: VOTERS, checkQuorum: true });
     node.receive({ type: 'heartbeat', from: 2, term: 1, commit: 0, readCounter: 0 });
     node.restart();

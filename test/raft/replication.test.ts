@@ -114,7 +114,7 @@ describe('a leader', () => {
     expect(leader.committed).toBe(4);
   });
 
-  it('tells a follower of commits only as far as that one is known to have', () => {
+  it("sends a follower's commit index only as far as that follower is known to have entries", () => {
     const leader = new TestNode(1, { voters: VOTERS }).becomeLeader();
     leader.propose('x');
     leader.settle();
@@ -142,7 +142,7 @@ describe('a leader', () => {
     expect(leader.committed).toBe(3);
   });
 
-  it('ignores whoever else claims to lead its term', () => {
+  it('ignores any other node that claims to lead its term', () => {
     const leader = new TestNode(1, { voters: VOTERS }).becomeLeader();
     expect(leader.step(append(1, 1, [1], 0, 1))).toBe('not-from-leader');
     expect(leader.role).toBe('leader');

@@ -67,7 +67,7 @@ describe('a follower', () => {
     expect(node.core.log.term(3)).toBe(4);
   });
 
-  it('goes on with entries after it', () => {
+  it('continues with the entries after it', () => {
     const node = new TestNode(1, { voters: VOTERS });
     node.step(send(snapshotAt(3, 4)));
     const next = { type: 'append', from: 2, term: 5, prevIndex: 3, prevTerm: 4 } as const;
@@ -117,28 +117,28 @@ describe('a leader', () => {
     expect(ofType(leader.receive(heartbeatAnswer), 'append')).toEqual([]);
   });
 
-  it('goes on when the follower acknowledges it', () => {
+  it('continues when the follower acknowledges it', () => {
     const leader = leaderWithSnapshotUnderWay();
     const sent = ofType(leader.receive(accepted(2, 2, 4)), 'append');
     expect(sent.map(({ prevIndex, entries }) => [prevIndex, entries.length])).toContainEqual([4, 1]);
     expect(follower(leader)?.state).toBe('replicate');
   });
 
-  it('goes on as well when the follower got another snapshot that the log continues', () => {
+  it('also continues if the follower got another snapshot that the log continues', () => {
     const leader = leaderWithSnapshotUnderWay();
     leader.receive(accepted(3, 2, 5));
     leader.receive(accepted(2, 2, 5));
     expect(follower(leader)?.state).toBe('replicate');
   });
 
-  it('told that it has arrived, waits for a word of the follower and probes from there', () => {
+  it("after a successful transfer, waits for the follower's response and probes from there", () => {
     const leader = leaderWithSnapshotUnderWay();
     leader.raw.reportSnapshot(2, true);
     expect(follower(leader)).toMatchObject({ state: 'probe', next: 5, paused: true, pendingSnapshot: 0 });
     expect(ofType(leader.receive(heartbeatAnswer), 'append')).toMatchObject([{ prevIndex: 4 }]);
   });
 
-  it('told that it failed, tries again from what it knows', () => {
+  it('after a failed transfer, retries from what it knows', () => {
     const leader = leaderWithSnapshotUnderWay();
     leader.raw.reportSnapshot(2, false);
     expect(follower(leader)).toMatchObject({ state: 'probe', next: 1, paused: true });

@@ -58,7 +58,7 @@ function execute(plan: RebuildPlan, wanted: NamedSegment): Uint8Array {
 const FULL = [named(0), named(1), named(2)];
 
 describe('a plan', () => {
-  test('takes the segment itself where somebody has it raw', () => {
+  test('takes the segment itself if a member has it raw', () => {
     const [plan] = plansFor(named(0), { parities: [parity(0, ...FULL)], data: [named(0)] });
     expect(plan).toMatchObject({ type: 'copy' });
   });

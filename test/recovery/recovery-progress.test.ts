@@ -20,7 +20,7 @@ const node = (nodeId: string, incarnation: number, transfers: readonly Transfer[
 });
 
 describe('the progress of recovery', () => {
-  test('is the sum over all that a node is sent, by whomever', () => {
+  test('is the sum over all streams to a node', () => {
     const reports = [
       node('n1', 11, [transfer(), transfer({ group: 1, doneBytes: 1_000, bytesPerSecond: 0 })]),
       node('n2', 22, [transfer({ position: 1, bytesPerSecond: 300 })]),
@@ -38,16 +38,16 @@ describe('the progress of recovery', () => {
     expect(left({ bytesPerSecond: 0, doneBytes: 1_000 })).toBe(0);
   });
 
-  test('leaves out what is told of a process life that is over', () => {
+  test('omits reports about an earlier incarnation', () => {
     expect(recoveryProgress([node('n1', 11, [transfer()]), node('n3', 34)])).toEqual([]);
   });
 
-  test('counts one stream once, though two nodes tell of it', () => {
+  test('counts a stream once, although two nodes report it', () => {
     const reports = [node('n1', 11, [transfer({ doneBytes: 700 })]), node('n2', 22, [transfer()])];
     expect(recoveryProgress(reports)[0]).toMatchObject({ doneBytes: 700, totalBytes: 1_000 });
   });
 
-  test('is in order of nodes, and empty when nobody refills or nobody answers', () => {
+  test('is in the order of nodes, and empty if none resyncs or responds', () => {
     const both = [transfer({ nodeId: 'n5', incarnation: 55 }), transfer()];
     expect(recoveryProgress([node('n1', 11, both)]).map(({ nodeId }) => nodeId)).toEqual(['n3', 'n5']);
     expect(recoveryProgress([{ nodeId: 'n1', ecc: undefined }])).toEqual([]);

@@ -38,7 +38,7 @@ describe('in ecc mode a node', () => {
     expect(n3(starting)).toMatchObject({ stage: 'starting', reason: 'no lease yet' });
   });
 
-  test('that was started anew waits until it is let in, though the map has its old life in sync', () => {
+  test('that has restarted waits until it is admitted, although the map has its previous incarnation in sync', () => {
     const anew = clusterOf(MAP, { 3: { ecc: eccOf(3, { incarnation: life(3, 2).incarnation }) } });
     expect(n3(anew)).toMatchObject({ stage: 'waiting', done: 0, total: 3 });
   });
@@ -54,7 +54,7 @@ describe('in ecc mode a node', () => {
     });
   });
 
-  test('that has everything hands back while others lead what is its', () => {
+  test('that has everything is handing back while its partitions have acting primaries', () => {
     const cluster = clusterOf(MAP);
     const groups = (cluster.map?.groups ?? []).map((group) => ({
       ...group,

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { ResyncBackoff } from '../../src/recovery/resync-backoff.js';
 
-test('pauses get longer with every attempt in vain, up to a minute, and begin anew when all is in sync', () => {
+test('pauses grow with every failed attempt up to a minute, and are reset when all is in sync', () => {
   const pause = new ResyncBackoff();
   let nowMs = 1_000;
   const lengths: number[] = [];

@@ -25,7 +25,7 @@ function mapWith(learning: readonly number[]): ClusterMap {
   return { ...map, groups };
 }
 
-describe('the watch over transfers', () => {
+describe('watching transfers', () => {
   let watch: TransferWatch;
   beforeEach(() => {
     watch = new TransferWatch();
@@ -45,7 +45,7 @@ describe('the watch over transfers', () => {
     expect(watch.reports).toMatchObject([{ doneBytes: 200, bytesPerSecond: 1_000 }]);
   });
 
-  test('tells of one that has come to its end as long as the node learns in another group', () => {
+  test('reports a finished one while the node still resyncs another group', () => {
     watch.observe([progress(9_000), progress(0, { group: 1 })], mapWith([0, 1]), 0);
     watch.observe([progress(100, { group: 1 })], mapWith([1]), 50);
     expect(watch.reports).toMatchObject([

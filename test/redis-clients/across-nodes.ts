@@ -75,7 +75,7 @@ export function testAcrossNodes(cluster: () => ProcessCluster): void {
     expect(told).toEqual(EVENTS);
   });
 
-  test('a key that the library writes and nobody reads is told to come, to move and to expire, once each', async () => {
+  test('the creation, renaming and expiry of a key that the library writes are published once each', async () => {
     const next = await listen('Kg$xn');
     const client = new DcacheClient({ endpoints: cluster().endpoints });
     await client.set('brief', 'x').finally(() => client.close());
@@ -121,7 +121,7 @@ export function testAcrossNodes(cluster: () => ProcessCluster): void {
     }
   });
 
-  test('whoever asks for RESP3 is told a version that redis-py lets its cache work with', async () => {
+  test('a client that asks for RESP3 gets a version with which redis-py enables its cache', async () => {
     expect(wordsOf(await (await connect('n2')).ask('HELLO', '3')).join(' ')).toContain('server redis version 7.4.0');
   });
 
@@ -139,7 +139,7 @@ export function testAcrossNodes(cluster: () => ProcessCluster): void {
     },
   );
 
-  test('who tracks a prefix hears of its keys, whichever node leads them, and of a flush', async () => {
+  test('a client that tracks a prefix gets invalidations for its keys from every primary, and for a flush', async () => {
     const tracker = await connect('n2', 'redisCluster');
     await tracker.ask('HELLO', '3');
     expect(await tracker.ask('CLIENT', 'TRACKING', 'ON', 'BCAST', 'PREFIX', 'user:')).toBe('+OK\r\n');

@@ -42,7 +42,7 @@ test('half a request is waited for, however long it takes', async () => {
   expect(await client.reply()).toBe(OK);
 });
 
-test('a large value that is announced and does not come holds nobody up', async () => {
+test('a large value that is announced but never sent delays no other client', async () => {
   const client = await connect();
   client.send('*3\r\n$3\r\nSET\r\n$5\r\nlarge\r\n$67000000\r\nx');
   await expectOthersServed();
@@ -51,7 +51,7 @@ test('a large value that is announced and does not come holds nobody up', async 
 test.each([
   [70, /^-ERR the value has 73400320 bytes, at most \d+ are allowed/],
   [258, /^-ERR the request has 2705326\d\d bytes, at most \d+ are allowed/],
-])('a value of %i MiB is refused after its last byte, and the connection goes on', async (mebibytes, refusal) => {
+])('a value of %i MiB is refused after its last byte, and the connection continues', async (mebibytes, refusal) => {
   const client = await connect();
   const length = mebibytes * 1024 * 1024;
   client.send(`*3\r\n$3\r\nSET\r\n$5\r\nlarge\r\n$${length}\r\n`);

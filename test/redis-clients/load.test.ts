@@ -91,7 +91,7 @@ test('a password that stands in the wrong place is not shown', async () => {
   expect(stderr).not.toContain('secret');
 });
 
-test('Ctrl-C ends it with a word on how far it was', async () => {
+test('Ctrl-C stops it and reports the progress', async () => {
   const redis = await FakeRedis.open({ a: { value: '1' }, b: { value: 'x'.repeat(5_000) } });
   let isStuck = false;
   redis.answer = (name) => {

@@ -79,7 +79,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   test.each([
     ['of more commands than one step takes', 10_500, (i: number) => `RPUSH {q}a ${i}`],
     ['that names keys more often than that', 5_100, (i: number) => `SMOVE {q}b {q}c ${i}`],
-  ])('so is one about collections %s', async (what, count, lineOf) => {
+  ])('the same holds for collections %s', async (what, count, lineOf) => {
     const lines = Array.from({ length: count }, (__, i) => lineOf(i));
     client.send(Buffer.concat(['MULTI', ...lines, 'EXEC'].map((line) => request(...line.split(' ')))));
     for (let i = 0; i < lines.length + 1; i++) await client.reply();
@@ -87,7 +87,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     expect(replies, what).toEqual(lines.map((line, i) => (line.startsWith('RPUSH') ? `:${i + 1}` : ':0')));
   });
 
-  test('scripts that read a counter and then write it count all, at whatever node, beside others who add to it', async () => {
+  test('scripts that read and then write a counter lose no increment, at any node and beside other writers', async () => {
     const count = "local n = redis.call('GET', KEYS[1]) or 0 redis.call('SET', KEYS[1], n + 1) return n + 1";
     const clients = await Promise.all(
       Array.from({ length: 12 }, (__, i) => RedisSocket.open(cluster?.planOf(`n${1 + (i % 3)}`).redis ?? '')),

@@ -44,7 +44,7 @@ test('while nodes of earlier releases are there, all keys are in database 0', as
   expect(await ask('SELECT 1')).toBe('+OK');
 });
 
-test('the rights of a user are about names, whatever the database', async () => {
+test('the permissions of a user apply to key names in every database', async () => {
   access.setUsers([
     { name: 'default', role: 'write', prefixes: [Buffer.from('mine:')], passwords: [], needsNoPassword: true },
   ]);

@@ -59,7 +59,7 @@ beforeAll(() => {
 
 afterAll(() => rmSync(clone, { recursive: true, force: true }));
 
-test('before the build, bin/dcache says how to get going and exits with 5', () => {
+test('before the build, bin/dcache says how to build and exits with 5', () => {
   const { status, output } = run('bin/dcache', 'kv', 'get', 'fruit');
   expect(status).toBe(5);
   expect(output).toContain('npm run quickstart');
@@ -72,7 +72,7 @@ describe('the build', () => {
     expect(run('bin/prepare.mjs')).toEqual({ status: 0, output: '' });
   });
 
-  test('removes what it made of a source that is gone', () => {
+  test('removes the output of a deleted source file', () => {
     writeFileSync(join(clone, 'src/base/short-lived.ts'), 'export const here = true;\n');
     run('bin/prepare.mjs');
     expect(existsSync(join(clone, 'dist/base/short-lived.js'))).toBe(true);
@@ -82,7 +82,7 @@ describe('the build', () => {
     expect(existsSync(join(clone, 'dist/base/short-lived.d.ts'))).toBe(false);
   });
 
-  test("that fails shows the compiler's words and fails again until it is mended", () => {
+  test("that fails shows the compiler's output and fails until the error is fixed", () => {
     writeFileSync(join(clone, 'src/base/broken.ts'), 'export const n: number = "text";\n');
     for (const attempt of [1, 2]) {
       const { status, output } = run('bin/prepare.mjs');
@@ -95,7 +95,7 @@ describe('the build', () => {
 });
 
 describe('generated files', () => {
-  test('that are out of date are named by --check, with the command that mends them, and left alone', () => {
+  test('that are out of date are named by --check, with the command that updates them, and left unchanged', () => {
     const { status, output } = run('bin/generate.mjs', '--check');
     expect(status).toBe(1);
     expect(output).toContain('README.md');
@@ -119,7 +119,7 @@ describe('generated files', () => {
     expect(output).toContain('oclif.manifest.json');
   });
 
-  test('of the schemas come and go with them', () => {
+  test('of the schemas are added and removed with them', () => {
     const schema = 'syntax = "proto3";\npackage scratch.v1;\nmessage Note {\n  bytes text = 1;\n}\n';
     mkdirSync(join(clone, 'proto/scratch/v1'), { recursive: true });
     writeFileSync(join(clone, 'proto/scratch/v1/note.proto'), schema);
@@ -146,7 +146,7 @@ describe('a benchmark', () => {
     expect(readFileSync(join(clone, 'dist/bench/hello.mjs'), 'utf8')).toContain('"../base/bytes.js"');
   });
 
-  test('that does not exist is refused with the names of those that do', () => {
+  test('that does not exist is refused with a list of the benchmarks', () => {
     const { status, output } = run('bin/bench.mjs', 'nonsense');
     expect(status).toBe(2);
     expect(output).toContain('There is no benchmark "nonsense". npm run bench -- NAME, where NAME is hello.');
@@ -173,13 +173,13 @@ describe('with a compiled command line', () => {
     );
   });
 
-  test('bin/dcache hands it the arguments and where the project is', () => {
+  test('bin/dcache passes it the arguments and the project root', () => {
     const { status, output } = run('bin/dcache', 'kv', 'get', 'a b');
     expect(status).toBe(0);
     expect(output).toBe(`up ${pathToFileURL(clone).href}/ kv get a b\n`);
   });
 
-  test('quickstart starts a cluster, passes SIGTERM on, waits for the end and exits as the cluster did', async () => {
+  test("quickstart starts a cluster, forwards SIGTERM, waits, and exits with the cluster's exit code", async () => {
     const child = spawn(process.execPath, [join(clone, 'bin/quickstart.mjs'), '--debug'], { cwd: clone });
     let output = '';
     child.stdout.on('data', (chunk: Buffer) => {

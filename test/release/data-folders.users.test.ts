@@ -7,7 +7,7 @@ import { RAFT_OF_THREE, withRelease } from './release-scene.js';
 import { RELEASES } from './releases.js';
 
 describe.each(RELEASES)('of $release', (old) => {
-  test('three raft nodes take users, and have them in their snapshots', async () => {
+  test('three raft nodes accept users, and keep them in their snapshots', async () => {
     await withRelease(old, RAFT_OF_THREE, async (scene) => {
       const stopAll = async (): Promise<void> => {
         for (const id of scene.founders) scene.node(id).signal('SIGTERM');

@@ -42,7 +42,7 @@ async function answer(...args: string[]): Promise<string> {
 }
 
 // `npm run package` makes executables for Linux.
-test('what was unpacked and is not whole any more is unpacked again', NEEDS_LINUX, async () => {
+test('an incomplete extraction is extracted again', NEEDS_LINUX, async () => {
   const cache = join(folder, 'home/.cache/dcache');
   expect(await answer('--version')).toMatch(/^dcache\//);
   const [release = ''] = readdirSync(cache);
@@ -52,7 +52,7 @@ test('what was unpacked and is not whole any more is unpacked again', NEEDS_LINU
   expect(readdirSync(join(cache, release))).not.toContain('old');
 });
 
-test('without a place to unpack it says which folders it has tried', NEEDS_LINUX, async () => {
+test('without a writable directory, it lists the directories that it tried', NEEDS_LINUX, async () => {
   const child = new Child('dcache', ['--version'], {
     program,
     cwd: join(folder, 'empty'),
@@ -63,7 +63,7 @@ test('without a place to unpack it says which folders it has tried', NEEDS_LINUX
   expect(child.stderr).toContain('/dev/full/');
 });
 
-test('a cluster of five bears a kill, serves Redis and its own clients, and stops', NEEDS_LINUX, async () => {
+test('a cluster of five survives a kill, serves Redis and native clients, and stops', NEEDS_LINUX, async () => {
   const cluster = call('cluster', 'start', '--nodes', String(NODES));
   await cluster.says('The cluster is running.');
   // The suggested command kills n1.
@@ -87,7 +87,7 @@ test('a cluster of five bears a kill, serves Redis and its own clients, and stop
 
 const MAY_MOUNT = spawnSync('unshare', ['--mount', 'true']).status === 0;
 
-test('a noexec mount is named as the cause, or passed over', needs('root, for a mount namespace', MAY_MOUNT), () => {
+test('a noexec mount is named as the cause, or skipped', needs('root, for a mount namespace', MAY_MOUNT), () => {
   const mount = join(folder, 'noexec');
   mkdirSync(mount);
   const onNoexec = (variable: string): SpawnSyncReturns<string> => {

@@ -228,7 +228,7 @@ describe('a program that is', () => {
     ['esm', asImport],
     ['cjs', asImport],
     ['cjs', asRequire],
-  ] as const)('one file that esbuild made, format %s, run elsewhere', async (format, source) => {
+  ] as const)('an esbuild bundle, format %s, run elsewhere', async (format, source) => {
     installed.write('main.js', source());
     const esbuild = await import('esbuild');
     const outfile = join(apart, `elsewhere-${format}-${source.name}`, format === 'esm' ? 'main.mjs' : 'main.cjs');
@@ -253,7 +253,7 @@ describe('a program that is', () => {
       await client.close();
     });`;
 
-  test('a test of Jest as it is installed', async () => {
+  test('a Jest test with the default configuration', async () => {
     const tests = new Project('jest');
     cpSync(join(installed.folder, 'node_modules'), join(tests.folder, 'node_modules'), {
       recursive: true,
@@ -266,7 +266,7 @@ describe('a program that is', () => {
     expect(exitCode).toBe(0);
   });
 
-  test('a test of Vitest as it is installed', async () => {
+  test('a Vitest test with the default configuration', async () => {
     const names = `import { expect, test } from 'vitest'; import { DcacheClient, DcacheError, jsonCodec } from 'dcache';`;
     installed.write('b.test.mjs', `${names} const ADDRESS = '${address}'; ${TEST}`);
     const { exitCode, output } = await installed.tool('vitest/vitest.mjs', 'run', 'b.test.mjs');

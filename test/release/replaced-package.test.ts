@@ -74,7 +74,7 @@ function checkHealth(address: string): Promise<Buffer | undefined> {
   });
 }
 
-test('a running cluster does what it has to while the files of its package are gone', async () => {
+test('a running cluster keeps working while the files of its package are missing', async () => {
   const [anyRelease] = RELEASES;
   if (anyRelease === undefined) throw new Error('test/releases.json is empty');
   await withRelease(anyRelease, RS_3_2, async (scene) => {

@@ -24,7 +24,7 @@ async function surfaceFrom(release: Release, shape: ClusterShape, program: Progr
 
 // What earlier ones show was there in the last one.
 describe.each(RELEASES.slice(-1))('from $release', (old) => {
-  test.each(SHAPES)('$mode mode: exit codes, --json fields, HTTP routes and metrics are all there', async (shape) => {
+  test.each(SHAPES)('$mode mode: all exit codes, --json fields, HTTP routes and metrics still exist', async (shape) => {
     const before = await surfaceFrom(old, shape, 'old release');
     const now = await surfaceFrom(old, shape, 'this build');
     expect([...before].filter((line) => !now.has(line))).toEqual([]);

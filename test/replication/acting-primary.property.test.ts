@@ -18,7 +18,7 @@ import { apply, emptyPartition, HASH, recordedStore } from './entry-fixture.js';
 import { runs } from '../support/effort.js';
 
 describe('a primary that has folded and dropped its segments', () => {
-  it('decides as one that has them all, given what each request needs', () => {
+  it('decides like one that has all segments, given those that each request needs', () => {
     let fetched = 0;
     const property = (hash: typeof HASH): void => {
       fc.assert(
@@ -55,7 +55,7 @@ describe('a primary that has folded and dropped its segments', () => {
   });
 });
 
-it.each(['lru', 'ttl'] as const)('makes room by policy %s with what is in memory, and its members follow', (policy) => {
+it.each(['lru', 'ttl'] as const)('evicts resident segments by policy %s, and its members follow', (policy) => {
   let dropped = 0;
   fc.assert(
     fc.property(steps, fc.integer({ min: 2, max: 4 }), (list, every) => {
@@ -95,7 +95,7 @@ const SHORT: Omit<SharedMemory, 'policy'> = {
 const SEED_WITH_BROKEN = 1;
 
 it.each(['noeviction', 'lru', 'ttl'] as const)(
-  'makes room by policy %s where its segments are elsewhere, and all members answer alike',
+  'evicts non-resident segments by policy %s, and all members reply identically',
   (policy) => {
     const done = { expiry: 0, eviction: 0, emptying: 0 };
     let [evicted, broken] = [0, 0];

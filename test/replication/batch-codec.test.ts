@@ -68,8 +68,8 @@ const someTurn = fc.array(
   { maxLength: 12 },
 );
 
-describe.each([true, false])('partitions joined: %s', (joinsPartitions) => {
-  test('what was written is read, in its order, and takes no more than was told', () => {
+describe.each([true, false])('partitions merged: %s', (joinsPartitions) => {
+  test('messages round-trip in order, within the estimated size', () => {
     fc.assert(
       fc.property(someTurn, (messages) => {
         const bytes = encode(messages, joinsPartitions);
@@ -79,7 +79,7 @@ describe.each([true, false])('partitions joined: %s', (joinsPartitions) => {
     );
   });
 
-  test('a turn that was cut short is refused', () => {
+  test('a truncated batch is refused', () => {
     fc.assert(
       fc.property(someTurn, fc.nat(), (messages, draw) => {
         const bytes = encode(messages, joinsPartitions);
@@ -89,14 +89,14 @@ describe.each([true, false])('partitions joined: %s', (joinsPartitions) => {
   });
 });
 
-test('Appends for all partitions are one message, and answers another; each part has its epoch and index (I33)', () => {
+test('the Appends of all partitions are one message, and the replies another; each part has its epoch and index (I33)', () => {
   const turn = [answer(3, 7, 20), answer(4, 2, 90), append(5, 8, 30), append(6, 1, 40)];
   const answers = [28, 2, ...[0, 3, 1, 7, 20, 19], ...[0, 4, 1, 2, 90, 89]];
   const appends = [27, 2, ...[0, 5, 1, 8, 30, 30, 1, 1, 99], ...[0, 6, 1, 1, 40, 40, 1, 1, 99]];
   expect([...encode(turn)]).toEqual([4, ...answers, ...appends]);
 });
 
-test('in a cluster of an earlier version they go one by one, as earlier releases read them', () => {
+test('in a cluster of an earlier version, messages are sent singly, as earlier releases read them', () => {
   const turn = [answer(3, 7, 20), append(5, 8, 30), append(6, 1, 40)];
   const reader = new ByteReader(encode(turn, false));
   expect(Array.from({ length: reader.varint() }, () => readDataMessage(reader))).toEqual(turn);

@@ -5,7 +5,7 @@ import { recordedStore } from './entry-fixture.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-test('expiry reads no segment from record to record in which a length is wrong, though that of a dead record', () => {
+test('expiry does not walk a segment with a corrupt length, even that of a dead record', () => {
   const { store } = recordedStore();
   const { partition } = store;
   partition.checksBytes = true;
@@ -24,7 +24,7 @@ test('expiry reads no segment from record to record in which a length is wrong, 
   expect(store.expirer.wantedElsewhere(6_000, () => true)).toBe(segment.number);
 });
 
-test('cleaning moves no record in which a bit has flipped since it began with the segment', () => {
+test('cleaning moves no record in which a bit has flipped since it started on the segment', () => {
   const { store } = recordedStore();
   const { partition, cleaner } = store;
   partition.checksBytes = true;

@@ -13,7 +13,7 @@ const BACKUP = 4;
 const owedIn = ({ nodes }: GroupWorld): number =>
   nodes.reduce((sum, { replica }) => sum + (replica?.parity?.owed().length ?? 0), 0);
 
-it('a backup folds none of it: its shard owes the segment until it has it as the primary has sealed it', () => {
+it('a replica folds none of it: its shard misses the segment until it has the bytes that the primary sealed', () => {
   const world = new GroupWorld(SEED, 3, 2);
   world.settle();
   let mostOwed = 0;

@@ -22,7 +22,7 @@ const SEEDS = runs(16);
 
 describe('a group under random interleavings', () => {
   for (const [k, m] of CODES) {
-    it(`RS(${k},${m}): loses nothing that was acknowledged, and all members come to hold the same`, () => {
+    it(`RS(${k},${m}): loses nothing that was acknowledged, and all members converge`, () => {
       const totals: Record<string, number> = {};
       for (let seed = 1; seed <= SEEDS; seed++) {
         try {
@@ -44,7 +44,7 @@ describe('a group under random interleavings', () => {
   }
 });
 
-test('the opening Append of an epoch that the map has not come to is refused, and accepted when it has', () => {
+test('the opening Append of an epoch is refused until the map has reached that epoch', () => {
   const map = newMap(2, 1);
   const effects: Effect[] = [];
   const replica = new GroupReplica(

@@ -15,7 +15,7 @@ function read(file: Uint8Array, pool = new SlabPool()): ReadImage {
   return imageIn(file, { pool, layout: SMALL_LAYOUT });
 }
 
-test('an image is read as it was written', () => {
+test('an image round-trips', () => {
   const image = read(FILE);
   const { incarnations, logStarts, mapIndex, history } = IMAGE;
   expect(image).toMatchObject({ incarnations, logStarts, mapIndex, history, damaged: 0 });
@@ -43,7 +43,7 @@ test('a flipped bit costs one block or the file, and no memory', () => {
   expect(pool.blockBytes).toBe(0);
 });
 
-test('what was in a shard that is cut off is owed', () => {
+test('the contributions to a truncated shard are marked as missing', () => {
   const { parity } = read(FILE.subarray(0, -1));
   expect(parity).toEqual({ shards: [], owed: [...IMAGE.parity.owed, { position: 0, number: 1, checksum: -5 }] });
 });

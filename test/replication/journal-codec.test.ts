@@ -8,20 +8,20 @@ const frameAt = (offset: number): Uint8Array =>
 const FRAME_BYTES = frameAt(0).length;
 const file = (): Uint8Array => Uint8Array.from(Buffer.concat([0, 1, 2].map((i) => frameAt(i * FRAME_BYTES))));
 
-test('records are read as they were written', () => {
+test('records round-trip', () => {
   const { payloads, wholeBytes, isDamaged } = framesIn(7, file());
   expect(payloads.map((payload) => [...recordsIn(payload)])).toEqual([SOME_RECORDS, SOME_RECORDS, SOME_RECORDS]);
   expect([wholeBytes, isDamaged]).toEqual([3 * FRAME_BYTES, false]);
 });
 
-test('a file that is cut off anywhere has the frames before that', () => {
+test('a file that is truncated anywhere yields the frames before the cut', () => {
   for (let length = 0; length < 3 * FRAME_BYTES; length++) {
     const wholeBytes = length - (length % FRAME_BYTES);
     expect(framesIn(7, file().slice(0, length))).toMatchObject({ wholeBytes, isDamaged: false });
   }
 });
 
-test('any wrong byte is a torn end in the last frame, and damage before it', () => {
+test('a corrupt byte is a torn write in the last frame, and corruption in an earlier one', () => {
   for (let at = 0; at < 3 * FRAME_BYTES; at++) {
     const bytes = file();
     bytes[at] = (bytes[at] ?? 0) ^ 4;
@@ -29,6 +29,6 @@ test('any wrong byte is a torn end in the last frame, and damage before it', () 
   }
 });
 
-test('frames of another file count for nothing', () => {
+test('frames of another file are ignored', () => {
   expect(framesIn(8, file()).payloads).toEqual([]);
 });

@@ -6,7 +6,7 @@ function counted(): { readonly sums: KeptSums; readonly held: { bytes: number } 
   return { sums: new KeptSums(() => ({ heldBytes: held.bytes, promisedBytes: 0 })), held };
 }
 
-test('a sum is counted once, and again when somebody may have changed something', () => {
+test('a sum is computed once, and again after a possible change', () => {
   const { sums, held } = counted();
   expect(sums.now.heldBytes).toBe(1);
   held.bytes = 2;
@@ -15,7 +15,7 @@ test('a sum is counted once, and again when somebody may have changed something'
   expect(sums.now.heldBytes).toBe(2);
 });
 
-test('while somebody is at work it is counted each time, also when somebody else has done within', () => {
+test('during a change it is computed each time, also after a nested change has ended', () => {
   const { sums, held } = counted();
   sums.begin();
   expect(sums.now.heldBytes).toBe(1);

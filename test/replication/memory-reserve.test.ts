@@ -14,14 +14,14 @@ const CODES = Array.from({ length: 40 }, (_, i) => ({ k: 1 + Math.floor(i / 4), 
 );
 const RS32: NodeShape = { k: 3, m: 2, layout: STANDARD_LAYOUT };
 
-describe('what is held back of a large cap', () => {
-  test('is reckoned for each position once, as in a new cluster, unless places are given', () => {
+describe('the reserve of a large memory limit', () => {
+  test('counts each position once, as in a new cluster, unless the positions are given', () => {
     // 9 partitions, the parity of 2 groups, the 6 shards of a rebuild, 2 for a moment, 3 regions.
     expect(reserveBytes(GIB, RS32)).toBe((9 * 2.5 + 2 * 2 + 6 + 2 + 3) * UNIT);
     expect(reserveBytes(GIB, { ...RS32, shardCounts: { data: 3, parity: 2 } })).toBe(reserveBytes(GIB, RS32));
   });
 
-  test('grows by what each place more needs, and is little without any', () => {
+  test('grows with each additional position, and is small without any', () => {
     const reserveOf = (data: number, parity: number) => reserveBytes(GIB, { ...RS32, shardCounts: { data, parity } });
     expect(reserveOf(4, 2) - reserveOf(3, 2)).toBe(2.5 * UNIT);
     expect(reserveOf(3, 3) - reserveOf(3, 2)).toBe((3 * 2.5 + 2) * UNIT);
@@ -29,8 +29,8 @@ describe('what is held back of a large cap', () => {
   });
 });
 
-describe('how many places a node has room for', () => {
-  test('is the share of a node of a new cluster under the least cap, and more under a larger one', () => {
+describe('the number of positions that fit on a node', () => {
+  test("is a new cluster's share per node at the minimum limit, and more at a larger one", () => {
     const least = minMemoryLimitBytes(RS32);
     expect(mostPlaces(least, RS32)).toBe(5);
     expect(mostPlaces(least, { ...RS32, shardCounts: { data: 0, parity: 0 } })).toBe(5);
@@ -38,7 +38,7 @@ describe('how many places a node has room for', () => {
     expect(mostPlaces(Infinity, RS32)).toBe(1_000);
   });
 
-  test('is never less than such a share, and no more is held back for a part of it than for all', () => {
+  test('is never less than that share, and a part of it reserves no more than all of it', () => {
     const small = new SegmentLayout([
       { count: 400, bytes: 4 * KIB },
       { count: 0xffff, bytes: 16 * KIB },
@@ -64,7 +64,7 @@ describe('the memory of a node', () => {
   const memoryOf = (policy: 'noeviction' | 'lru') =>
     new NodeMemory(new SlabPool(), { maxBytes: GIB, policy }, { ...RS32, shardCounts: { data: 3, parity: 2 } });
 
-  test('holds back more as soon as it has more places, and less when it has fewer', () => {
+  test('reserves more as soon as it has more positions, and less when it has fewer', () => {
     const memory = memoryOf('noeviction');
     const before = memory.reserveBytes;
     const free = memory.freeBytes;
@@ -75,7 +75,7 @@ describe('the memory of a node', () => {
     expect(memory.reserveBytes).toBe(before);
   });
 
-  test('has room for one place more when as much is free as one of its places takes', () => {
+  test('fits another position when the free memory equals the size of one of its positions', () => {
     const memory = memoryOf('noeviction');
     const free = memory.freeBytes;
     const use = (heldBytes: number) =>

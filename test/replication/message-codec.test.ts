@@ -29,7 +29,7 @@ function expectMessageOrRefusal(bytes: Uint8Array): void {
 }
 
 describe.each(Object.entries<fc.Arbitrary<DataMessage>>(DATA_MESSAGES))('%s', (_, someMessage) => {
-  test('what was written is read', () => {
+  test('round-trips', () => {
     fc.assert(
       fc.property(someMessage, (message) => {
         expect(decode(encode(message))).toEqual(message);
@@ -37,7 +37,7 @@ describe.each(Object.entries<fc.Arbitrary<DataMessage>>(DATA_MESSAGES))('%s', (_
     );
   });
 
-  test('the size is told beforehand, nearly', () => {
+  test('the size estimate is close', () => {
     fc.assert(
       fc.property(someMessage, (message) => {
         const { length } = encode(message);
@@ -47,7 +47,7 @@ describe.each(Object.entries<fc.Arbitrary<DataMessage>>(DATA_MESSAGES))('%s', (_
     );
   });
 
-  test('a message that was cut short is refused', () => {
+  test('a truncated message is refused', () => {
     fc.assert(
       fc.property(someMessage, (message) => {
         const bytes = encode(message);
@@ -59,7 +59,7 @@ describe.each(Object.entries<fc.Arbitrary<DataMessage>>(DATA_MESSAGES))('%s', (_
     );
   });
 
-  test('with a flipped bit it is another message or refused, never another error', () => {
+  test('with a flipped bit it decodes or is refused, without any other error', () => {
     fc.assert(
       fc.property(someMessage, fc.nat(), (message, draw) => {
         const bytes = encode(message);
@@ -72,7 +72,7 @@ describe.each(Object.entries<fc.Arbitrary<DataMessage>>(DATA_MESSAGES))('%s', (_
   });
 });
 
-test('messages follow one another without a length before them', () => {
+test('messages are concatenated without a length prefix', () => {
   fc.assert(
     fc.property(fc.array(ANY_DATA_MESSAGE, { maxLength: 5 }), (messages) => {
       const reader = new ByteReader(encode(...messages));
@@ -82,7 +82,7 @@ test('messages follow one another without a length before them', () => {
   );
 });
 
-test('any bytes at all are a message or refused, never another error', () => {
+test('random bytes decode or are refused, without any other error', () => {
   const anyKind = fc.tuple(fc.nat(22), fc.uint8Array({ maxLength: 80 }));
   fc.assert(
     fc.property(anyKind, ([kind, bytes]) => expectMessageOrRefusal(Uint8Array.of(kind, ...bytes))),
@@ -140,7 +140,7 @@ test.each<[string, DataMessage, RegExp]>([
   expect(() => decode(encode(message))).toThrow(MalformedBytes);
 });
 
-test('a list that claims more than there are bytes costs no memory', () => {
+test('a list whose count exceeds its bytes allocates no memory', () => {
   const bytes = encode({ ...SHARDS, data: [] });
   const claiming = Uint8Array.of(...bytes.subarray(0, -2), 0xff, 0xff, 0xff, 0xff, 0x7f);
   expect(() => decode(claiming)).toThrow(/list of \d+ in 0 bytes/);

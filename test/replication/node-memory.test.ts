@@ -26,7 +26,7 @@ const user = (bytes: number): MemoryUser => ({
 });
 
 test.each(['lru', 'ttl'] as const)(
-  'with %s, a full node calls on those whose parity takes most, and the others wait',
+  'with %s, a full node asks the primaries with the most parity on it to evict, and the others wait',
   (policy) => {
     const memory = full(policy, 20, 11, 1);
     expect(memory.pressure).toBe('full');
@@ -38,7 +38,7 @@ test.each(['lru', 'ttl'] as const)(
   },
 );
 
-test('a full node tells everybody when those on whom it called do not help', () => {
+test('a full node notifies all primaries when those that it asked do not free memory', () => {
   const memory = full('lru', 31, 1);
   memory.onCalled(true);
   expect(memory.pressureFor(MIB, false)).toBe('relieving');
@@ -49,11 +49,11 @@ test('a full node tells everybody when those on whom it called do not help', () 
   expect(memory.pressureFor(MIB, false)).toBe('relieving');
 });
 
-test('without a policy that evicts, a full node is full for everybody', () => {
+test('without an eviction policy, a full node refuses writes of all primaries', () => {
   expect(full('noeviction', 31, 1).pressureFor(MIB, false)).toBe('full');
 });
 
-test('with lru, a node that is short calls on those who keep their values unused for much longer than it does itself', () => {
+test('with lru, a node that is low on memory asks primaries with much older values than its own to evict', () => {
   const told = (policy: EvictionPolicy, coldestAt: number): string => {
     const memory = full(policy, 20, 11, 1);
     memory.onReclaim(true);

@@ -89,7 +89,7 @@ describe.each([
   [1, 1],
   [3, 2],
 ])('a group of %i data and %i parity positions', (k, m) => {
-  it('holds the same at every member, and rebuilds every sealed segment after any loss that it tolerates', () => {
+  it('is identical at every member, and rebuilds every sealed segment after any tolerated loss', () => {
     let rebuilt = 0;
     fc.assert(
       fc.property(fc.tuple(steps, steps, steps), (lists) => {

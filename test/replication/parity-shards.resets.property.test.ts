@@ -89,7 +89,7 @@ const step = fc.record({
   version: fc.nat({ max: 2 }),
 });
 
-it('is the code of exactly what it records, and owes the rest', () => {
+it('encodes exactly the recorded contributions, and marks the rest as missing', () => {
   let refolds = 0;
   fc.assert(
     fc.property(fc.array(step, { minLength: 30, maxLength: 90 }), (steps) => {

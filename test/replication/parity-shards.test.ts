@@ -22,7 +22,7 @@ describe('parity shards', () => {
     shards = new ParityShards(codec, 1, SMALL_LAYOUT, pool);
   });
 
-  it('are what the code makes of the segments, however short these are and wherever in memory', () => {
+  it('equal the encoding of the segments, at any length and alignment', () => {
     const parts = [segment(400, 1), segment(4096, 2), segment(1200, 3)];
     const padded = parts.map(({ bytes }) => {
       const shard = new Uint8Array(4096);
@@ -40,7 +40,7 @@ describe('parity shards', () => {
     expect(shards.contributions(2)).toEqual(parts.map(({ checksum }, position) => ({ position, checksum })));
   });
 
-  it('give their memory back with the last contribution, and begin anew with zeros', () => {
+  it('release their memory with the last contribution, and restart with zeros', () => {
     const [one, two] = [segment(4096, 1), segment(8, 2)];
     shards.fold(0, 3, one.bytes, one.checksum);
     const alone = shards.shard(3)?.slice();
@@ -55,7 +55,7 @@ describe('parity shards', () => {
     expect(shards.shard(3)).toEqual(alone);
   });
 
-  it('tell whose segments keep the highest shard', () => {
+  it('report whose segments keep the highest shard allocated', () => {
     const [one, two] = [segment(4096, 1), segment(400, 2)];
     expect([0, 1].map((position) => shards.isInHighest(position))).toEqual([true, true]);
     for (const number of [3, 5, 4]) shards.fold(0, number, one.bytes, one.checksum);
@@ -68,7 +68,7 @@ describe('parity shards', () => {
     expect([0, 1].map((position) => shards.isInHighest(position))).toEqual([false, true]);
   });
 
-  it('take only what is missing, give only what is recorded, and look at the bytes both times (I8)', () => {
+  it('add only missing contributions, remove only recorded ones, and verify the bytes both times (I8)', () => {
     const [one, two] = [segment(400, 1), segment(400, 2)];
     expect(() => shards.fold(0, 3, one.bytes, two.checksum)).toThrow('those that were sealed');
     expect(shards.contributions(3)).toEqual([]);
@@ -87,7 +87,7 @@ describe('parity shards', () => {
     ]);
   });
 
-  it('list what they hold of a position, and give all up at once', () => {
+  it('list their contributions of a position, and release all at once', () => {
     const { bytes, checksum } = segment(400, 1);
     for (const number of [9, 2, 5]) shards.fold(1, number, bytes, checksum);
     shards.fold(0, 2, bytes, checksum);
@@ -96,7 +96,7 @@ describe('parity shards', () => {
     expect([shards.listings(1), shards.heldBytes, pool.blockBytes]).toEqual([[], 0, 0]);
   });
 
-  it('begin anew when they are wrong, and take in what they owe once its bytes are there again', () => {
+  it('are reset when corrupt, and add the missing contributions once their bytes are available', () => {
     const [one, two] = [segment(400, 1), segment(4096, 2)];
     shards.fold(0, 3, one.bytes, one.checksum);
     shards.fold(2, 3, two.bytes, two.checksum);
@@ -123,7 +123,7 @@ describe('parity shards', () => {
     expect(shards.owed()).toEqual([]);
   });
 
-  it('owe nothing that is released, and what is lost is neither recorded nor owed', () => {
+  it('miss no released segment, and a lost one is neither recorded nor missing', () => {
     const [one, two] = [segment(400, 1), segment(800, 2)];
     shards.fold(0, 3, one.bytes, one.checksum);
     shards.fold(1, 3, two.bytes, two.checksum);

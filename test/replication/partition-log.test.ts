@@ -12,7 +12,7 @@ function entries(first: number, count: number, epoch = 1): LogEntry[] {
 }
 
 describe('the log of a partition', () => {
-  it('begins after the entry that it was cut at, whose epoch it knows', () => {
+  it('begins after its compaction point, whose epoch it knows', () => {
     const log = new PartitionLog(7, 3);
     expect([log.firstIndex, log.lastIndex, log.lastEpoch]).toEqual([8, 7, 3]);
     expect([log.epochAt(6), log.epochAt(7), log.epochAt(8)]).toEqual([undefined, 3, undefined]);
@@ -20,7 +20,7 @@ describe('the log of a partition', () => {
     expect([log.firstIndex, log.lastIndex, log.lastEpoch, log.epochAt(7)]).toEqual([8, 8, 4, 3]);
   });
 
-  it('takes no gap, and no epoch that goes back', () => {
+  it('refuses a gap and a decreasing epoch', () => {
     const log = new PartitionLog();
     log.append(entries(1, 2, 5));
     expect(() => log.append([entry(4, 5)])).toThrow('without gaps');
@@ -28,7 +28,7 @@ describe('the log of a partition', () => {
     expect(() => log.append([entry(3, 4)])).toThrow('never decrease');
   });
 
-  it('gives slices up to an index and a size, one entry at least', () => {
+  it('returns slices up to an index and a size, with at least one entry', () => {
     const log = new PartitionLog();
     log.append(entries(1, 5));
     const indexes = (found: LogEntry[]): number[] => found.map(({ index }) => index);
@@ -40,7 +40,7 @@ describe('the log of a partition', () => {
     expect(() => log.slice(2, 4, 1000)).toThrow('dropped');
   });
 
-  it('forgets a suffix, and what was dropped is not truncated', () => {
+  it('truncates a suffix, but not compacted entries', () => {
     const log = new PartitionLog();
     log.append([...entries(1, 3, 1), ...entries(4, 3, 2)]);
     log.truncateFrom(4);

@@ -49,7 +49,7 @@ describe('a learner', () => {
   it.each([
     ['', HASH],
     [' when all keys have one tag', collidingHash(1)],
-  ] as const)('holds what its primary holds once all segments have come, though writes went on%s', (_, hash) => {
+  ] as const)('equals its primary once all segments have arrived, although writes continued%s', (_, hash) => {
     let moves = 0;
     fc.assert(
       fc.property(steps, steps, fc.integer({ min: 1, max: 20 }), (before, during, every) => {
@@ -79,7 +79,7 @@ describe('a learner', () => {
     expect(moves).toBeGreaterThan(0);
   });
 
-  it('refuses a sealed segment whose bytes are not those of its checksum', () => {
+  it('refuses a sealed segment that does not match its checksum', () => {
     const primary = recordedStore();
     for (let i = 0; i < 100; i++) primary.store.set(new Uint8Array([1, i]), new Uint8Array(100), i, 1);
     const [sealed] = primary.store.partition.sealedListings();

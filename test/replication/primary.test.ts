@@ -85,7 +85,7 @@ function appendsTo(peer: GroupMember): Append[] {
 }
 
 describe('a new primary', () => {
-  test('opens its epoch with an empty Append to every backup', () => {
+  test('opens its epoch with an empty Append to every replica', () => {
     primary.flush(NOW);
     expect(appendsTo(b)).toMatchObject([{ epoch: 2, prevIndex: 0, entries: [] }]);
     expect(appendsTo(c)).toHaveLength(1);
@@ -99,7 +99,7 @@ describe('a new primary', () => {
     expect(effects).toContainEqual({ type: 'roles-changed' });
   });
 
-  test('does not take the promise of an earlier life of a member', () => {
+  test('ignores the promise of an earlier incarnation of a member', () => {
     reply(b, 0);
     reply(member('c', 7), 0);
     expect(primary.serving).toBe(false);
@@ -121,7 +121,7 @@ describe('a change', () => {
     expect(effects).toContainEqual({ type: 'committed', position: 0, index });
   });
 
-  test('keeps the primary from its rest until all members have been told that it is committed, and have answered', () => {
+  test('keeps the primary active until all members have acknowledged its commit', () => {
     const index = set();
     for (const member of [b, c]) reply(member, index);
     expect(primary.isAtRest).toBe(false);
@@ -141,14 +141,14 @@ describe('a change', () => {
     expect(primary.commitIndex).toBe(0);
   });
 
-  test('is not committed by an acknowledgement of what is not in the log', () => {
+  test('is not committed by an acknowledgement beyond the log', () => {
     const index = set();
     reply(b, index);
     reply(c, index + 1);
     expect(primary.commitIndex).toBe(0);
   });
 
-  test('is waited for by answers about its key until it is committed (I7)', () => {
+  test('delays replies about its key until it is committed (I7)', () => {
     const tag = primary.store.partition.hash.keyTag(KEY, 0, KEY.length);
     const index = set();
     expect(primary.uncommittedIndexOf(tag)).toBe(index);
@@ -157,7 +157,7 @@ describe('a change', () => {
     expect(primary.uncommittedIndexOf(tag)).toBe(0);
   });
 
-  test('is committed by those who stay when a member leaves', () => {
+  test('is committed by the remaining members when one leaves', () => {
     const index = set();
     reply(b, index);
     primary.onConfiguration({ epoch: 3, replicas: [b], learners: [], holder: HOLDER, versionFloor: 1_000_000 });
@@ -166,7 +166,7 @@ describe('a change', () => {
     expect(primary.commitIndex).toBe(index);
   });
 
-  test('is taken back when the office ends before it is committed', () => {
+  test('is rolled back when the primary steps down before it is committed', () => {
     set();
     const { store } = primary;
     primary.resign();
@@ -175,11 +175,11 @@ describe('a change', () => {
   });
 });
 
-test('an acknowledgement that was held up for two epochs does not count where other entries have taken its place (I5)', () => {
+test('an acknowledgement that was delayed for two epochs does not count for entries that have been replaced (I5)', () => {
   expect(playHeldUpAck).not.toThrow();
 });
 
-test('a primary that has let go serves again in a newer epoch only', () => {
+test('a primary that has stepped down serves again only in a newer epoch', () => {
   reply(b, 0);
   reply(c, 0);
   primary.letGo(2);
@@ -188,7 +188,7 @@ test('a primary that has let go serves again in a newer epoch only', () => {
   expect(primary.serving).toBe(true);
 });
 
-test('a primary near the end of its indexes takes no writes', () => {
+test('a primary near the end of its index range refuses writes', () => {
   reply(b, 0);
   reply(c, 0);
   expect(primary.isFull).toBe(false);
@@ -196,7 +196,7 @@ test('a primary near the end of its indexes takes no writes', () => {
   expect(primary.isFull).toBe(true);
 });
 
-describe('a backup that does not answer', () => {
+describe('a replica that does not respond', () => {
   const LARGE = new Uint8Array(LIMITS.maxPartitionAppendBytes);
 
   beforeEach(() => {
@@ -209,7 +209,7 @@ describe('a backup that does not answer', () => {
     primary.flush(NOW);
   }
 
-  test('is sent no more than its window, whatever there is', () => {
+  test('is sent no more than its window', () => {
     for (let i = 0; i < 12; i++) setLarge();
     const sent = appendsTo(b).flatMap(({ entries }) => entries);
     const bytes = sent.reduce((sum, entry) => sum + entry.bytes.length, 0);
@@ -219,7 +219,7 @@ describe('a backup that does not answer', () => {
     );
   });
 
-  test('slows its primary before memory runs away, until it has caught up', () => {
+  test('applies backpressure to its primary until it has caught up', () => {
     let writes = 0;
     while (!primary.isFull && writes < 1_000) {
       setLarge();
@@ -232,7 +232,7 @@ describe('a backup that does not answer', () => {
     expect(primary.isFull).toBe(false);
   });
 
-  test('is asked again after a while, without being sent everything once more', () => {
+  test('is probed after a while, without a full retransmission', () => {
     set();
     primary.flush(NOW);
     const before = appendsTo(b).length;

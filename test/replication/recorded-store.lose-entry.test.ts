@@ -52,7 +52,7 @@ function describe(store: PartitionStore): unknown {
   };
 }
 
-test('its keys end everywhere, and its number is free at the primary once all members have applied it', () => {
+test('its keys are removed everywhere, and its number is free at the primary once all members have applied it', () => {
   const { segments, recorder, primary, member } = scene();
   const [first, second] = primary.sealedListings().map(({ number }) => number);
   if (first === undefined || second === undefined) throw new Error('two segments are sealed');
@@ -73,7 +73,7 @@ test('its keys end everywhere, and its number is free at the primary once all me
   expect([primary.table.maybe(first), member.table.maybe(first)]).toEqual([undefined, undefined]);
 });
 
-test('a member that awaits it in a stream awaits it no more', () => {
+test('a member that awaits it in a stream stops waiting', () => {
   const { segments, recorder, primary } = scene();
   const [first = 0] = primary.sealedListings().map(({ number }) => number);
   segments.lose([first]);
@@ -84,7 +84,7 @@ test('a member that awaits it in a stream awaits it no more', () => {
   expect(gone).toEqual([first]);
 });
 
-test('taken back, everything is as it was', () => {
+test('a rollback restores the previous state', () => {
   const { segments, recorder, primary } = scene();
   const before = describe(primary);
   segments.lose(
@@ -116,7 +116,7 @@ test('a large value that has lost a fragment is a miss, and can be written again
   expect(segments.delete(key, 1_000)).toBe(true);
 });
 
-test('keys are never fewer than none, though each fragment that is lost counts as one', () => {
+test('the key count is never negative, although each lost fragment counts as one', () => {
   const { segments, recorder, primary } = scene(0);
   const key = bytes('large');
   segments.set(key, new Uint8Array(6 * primary.table.layout.largestBytes), 1, 1_000);

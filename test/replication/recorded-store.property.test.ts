@@ -20,7 +20,7 @@ describe('a member that applies the entries of a primary', () => {
     ['', HASH],
     [' when all keys have one tag', collidingHash(1)],
     [' when keys and fragments share three tags', collidingHash(3)],
-  ] as const)('holds the same, byte for byte, though it drops what is sealed%s', (_, hash) => {
+  ] as const)('is byte-identical, although it drops sealed segments%s', (_, hash) => {
     fc.assert(
       fc.property(
         steps,
@@ -44,8 +44,8 @@ describe('a member that applies the entries of a primary', () => {
   });
 });
 
-describe('taking entries back', () => {
-  it('in reverse order gives every state before them again', () => {
+describe('rolling entries back', () => {
+  it('in reverse order restores every earlier state', () => {
     fc.assert(
       fc.property(steps, fc.constantFrom(...PIECES), fc.constantFrom('lru', 'ttl'), (list, maxEntryBytes, policy) => {
         const primary = new DecidingPrimary(recordedStore({ maxEntryBytes, maxBytes: 120_000, policy }));
@@ -70,8 +70,8 @@ describe('taking entries back', () => {
   });
 });
 
-describe('a store that goes on with the partition of another', () => {
-  it('removes the fragments of a value that was never finished, and counts as if it had not begun', () => {
+describe('a store that takes over the partition of another', () => {
+  it('removes the fragments of an unfinished value, and does not count it', () => {
     const { store, recorder } = recordedStore({ maxEntryBytes: 5_000 });
     store.set(bytes('a'), bytes('before'), 1, 1);
     store.set(bytes('a'), patterned(40_000, 1), 2, 1, 500);
@@ -98,7 +98,7 @@ describe('a store that goes on with the partition of another', () => {
     expect(next.store.entry.value()).toEqual(bytes('before'));
   });
 
-  it('decides from there, and its members follow', () => {
+  it('continues from that state, and its members follow', () => {
     fc.assert(
       fc.property(steps, steps, (before, after) => {
         const first = new DecidingPrimary(recordedStore());

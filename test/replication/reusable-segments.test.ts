@@ -70,7 +70,7 @@ describe('raw segments that a data holder has kept', () => {
     expect(before.pool.blockBytes).toBe(0);
   });
 
-  it('are given up when they are not listed, or listed with another checksum', () => {
+  it('are discarded when they are not listed, or listed with another checksum', () => {
     const [first, second] = listed;
     if (first === undefined || second === undefined) throw new Error('two are sealed');
     expect(decidedBy(candidates, [first, { ...second, checksum: second.checksum ^ 1 }])).toEqual([first.number]);
@@ -80,7 +80,7 @@ describe('raw segments that a data holder has kept', () => {
     expect(candidates.heldBytes).toBeLessThan(held);
   });
 
-  it('are refused, once and for all, when their bytes have changed', () => {
+  it('are refused permanently when their bytes have changed', () => {
     const { number } = firstOf(listed);
     const message = factsMessage(before, number);
     before.table.get(number).bytes[40] = 99;
@@ -90,7 +90,7 @@ describe('raw segments that a data holder has kept', () => {
     expect(decidedBy(candidates, listed)).not.toContain(number);
   });
 
-  it('are refused when the number was used again, though the checksum is the same', () => {
+  it('are refused when the number was reused, although the checksum is the same', () => {
     const { number } = firstOf(listed);
     const message = factsMessage(before, number);
     decidedBy(candidates, listed);
@@ -98,7 +98,7 @@ describe('raw segments that a data holder has kept', () => {
     expect(candidates.restore(emptyPartition(), again)).toBe(false);
   });
 
-  it('give their memory back when asked to', () => {
+  it('release their memory on request', () => {
     before.clear();
     expect(before.pool.blockBytes).toBe(candidates.heldBytes);
     candidates.giveUp();
@@ -127,7 +127,7 @@ describe('shards that a parity holder has kept', () => {
 
   const listOf = (position: number): readonly SegmentListing[] => stores[position]?.sealedListings() ?? [];
 
-  it('are decided on when all lists are here, and not before', () => {
+  it('are accepted or discarded only when all lists have arrived', () => {
     const decided: string[] = [];
     kept.at(0).onList(listOf(0), (numbers) => decided.push(`0: ${numbers.length}`));
     expect(decided).toEqual([]);
@@ -148,7 +148,7 @@ describe('shards that a parity holder has kept', () => {
     expect(shards.contributions(gone)).toEqual([]);
   });
 
-  it('count for nothing when waiting for the other lists takes too long', () => {
+  it('are discarded when waiting for the other lists times out', () => {
     let decided: readonly number[] | undefined;
     kept.at(0).onList(listOf(0), (numbers) => (decided = numbers));
     kept.at(0).giveUp();
@@ -158,7 +158,7 @@ describe('shards that a parity holder has kept', () => {
     expect(decided).toEqual([-1]);
   });
 
-  it('stay when memory gets short after the decision: what has been taken in since is in them as well', () => {
+  it('stay when memory gets low after the decision, since they also hold later contributions', () => {
     for (const position of [0, 1]) kept.at(position).onList(listOf(position), () => undefined);
     const taken = new Uint8Array(8);
     const [number, checksum] = [1 + Math.max(...listOf(1).map((listing) => listing.number)), hashBytes(taken, 8, 0)];
@@ -168,7 +168,7 @@ describe('shards that a parity holder has kept', () => {
     expect(shards.listings(1)).toEqual([...listOf(1), { number, checksum }]);
   });
 
-  it('need no keys: tags and places of live records make the segment', () => {
+  it('need no keys: the tags and locations of live records describe the segment', () => {
     const primary = stores[0] ?? emptyPartition();
     for (const position of [0, 1]) kept.at(position).onList(listOf(position), () => undefined);
     const folded = emptyPartition();
@@ -187,7 +187,7 @@ describe('shards that a parity holder has kept', () => {
     expect(folded.table.chargedBytes).toBe(raw.table.chargedBytes);
   });
 
-  it('refuse facts whose records are not those that are live', () => {
+  it('refuse metadata whose records differ from the live ones', () => {
     const primary = stores[0] ?? emptyPartition();
     for (const position of [0, 1]) kept.at(position).onList(listOf(position), () => undefined);
     const message = factsMessage(primary, firstOf(listOf(0)).number, 'folded');

@@ -86,7 +86,7 @@ function playEach(scene: Scene, mishap: Mishap, stride: number): readonly GroupW
 }
 
 describe.each(ONE_AWAY)('a $what that returns with its memory', (scene) => {
-  it('is sent what it lacks and nothing that it has', () => {
+  it('is sent only what it lacks', () => {
     const { sent, keptRaw, keptFolded, sentAgain } = play(scene, () => undefined, -1).world.counts;
     expect(keptRaw + keptFolded).toBeGreaterThan(sent);
     expect(sentAgain).toBe(0);
@@ -108,7 +108,7 @@ describe.each(ONE_MORE_MAY_DIE)('a $what of a group in which one more may die', 
 });
 
 describe.each(ONE_AWAY)('a $what that has been declared complete and dies before it is promoted', (scene) => {
-  it('is not promoted in its next life, which holds nothing, before that is complete as well', () => {
+  it('is not promoted in its next, empty incarnation until that is complete too', () => {
     const world = returning(scene);
     world.run(() => world.hasDeclaration);
     expect(world.group.inSync).toHaveLength(scene.k + scene.m - 1);

@@ -17,32 +17,32 @@ class Node {
   }
 }
 
-describe('what a node that serves leaves to transfers', () => {
-  it('is everything while there is nobody to serve, however late its turns come', () => {
+describe('the share of a serving node for transfers', () => {
+  it('is unlimited without clients, whatever the event-loop delay', () => {
     const node = new Node();
     expect(node.spend(1_000, 0, false)).toBe(Infinity);
     expect(node.spend(1_000, 50, false)).toBe(Infinity);
   });
 
-  it('is about the least from the first request on', () => {
+  it('is about the minimum from the first request on', () => {
     const node = new Node();
     node.spend(500, 0, false);
     expect(node.spend(TICK_MS, 0, true)).toBeLessThan(1.5 * LEAST);
   });
 
-  it('stays the least where turns come late, and is more where they do not', () => {
+  it('stays at the minimum while the event loop is delayed, and is larger otherwise', () => {
     expect(new Node().spend(10_000, 8, true)).toBe(LEAST);
     expect(new Node().spend(1_000, 0.5, true)).toBeGreaterThan(4 * LEAST);
   });
 
-  it('falls within a second when turns begin to come late, and comes back when that is over', () => {
+  it('falls within a second when the event loop is delayed, and recovers afterwards', () => {
     const node = new Node();
     const before = node.spend(2_000, 0, true);
     expect(node.spend(1_000, 20, true)).toBeLessThan(before / 10);
     expect(node.spend(3_000, 0, true)).toBeGreaterThan(before / 10);
   });
 
-  it('is everything again a moment after the last request', () => {
+  it('is unlimited again shortly after the last request', () => {
     const node = new Node();
     node.spend(1_000, 10, true);
     expect(node.spend(250, 0, false)).toBe(Infinity);

@@ -6,8 +6,8 @@ import { TransferPace } from '../../src/replication/transfer-pace.js';
 const TO = 'n2' as NodeId;
 const SEGMENT_BYTES = 256 * 1024;
 
-describe('the pace of transfers', () => {
-  it('is never above its rate, over any time, by more than the burst and one segment', () => {
+describe('transfer pacing', () => {
+  it('never exceeds its rate, over any interval, by more than the burst and one segment', () => {
     const moments = fc.array(fc.tuple(fc.nat(300), fc.integer({ min: 1, max: SEGMENT_BYTES })), { minLength: 1 });
     fc.assert(
       fc.property(fc.integer({ min: 1_000, max: 50_000_000 }), moments, (bytesPerSecond, list) => {
@@ -46,7 +46,7 @@ describe('the pace of transfers', () => {
     expect(sent / 100_000_000).toBeGreaterThan(0.98);
   });
 
-  it('cuts four segments in a turn at the most, for all learners together', () => {
+  it('starts at most four segments per event-loop iteration, for all learners together', () => {
     const pace = new TransferPace();
     const flows = ['n2', 'n3', 'n4'].map((id) => pace.flowTo(id as NodeId));
     for (const nowMs of [0, 0.5, 1]) {
@@ -62,7 +62,7 @@ describe('the pace of transfers', () => {
     }
   });
 
-  it('keeps to the least while the node serves and its turns come late, and to its rate at any time', () => {
+  it('keeps to the minimum while the node serves with a delayed event loop, and to its rate at all times', () => {
     for (const [bytesPerSecond, least, most] of [
       [Infinity, 5_000_000, 6_000_000],
       [2_000_000, 1_900_000, 2_500_000],
@@ -83,7 +83,7 @@ describe('the pace of transfers', () => {
     }
   });
 
-  it('leaves a link alone on which much waits', () => {
+  it('sends nothing on a congested link', () => {
     let backlog = 0;
     const flow = new TransferPace({ bytesPerSecond: Infinity, backlogBytes: () => backlog }).flowTo(TO);
     expect(flow.mayCut(0)).toBe(true);
@@ -91,7 +91,7 @@ describe('the pace of transfers', () => {
     expect(flow.mayCut(1)).toBe(false);
   });
 
-  it('is one window for all streams to a learner, and another for another learner', () => {
+  it('has one window per learner, shared by its streams', () => {
     const pace = new TransferPace();
     const [first, second, other] = [pace.flowTo(TO), pace.flowTo(TO), pace.flowTo('n3' as NodeId)];
     for (const flow of [second, other]) flow.onCut(1);
@@ -102,7 +102,7 @@ describe('the pace of transfers', () => {
     expect(second.mayCut(1)).toBe(true);
   });
 
-  it('lets every stream have a segment under way, though others have filled the window', () => {
+  it('lets every stream have a segment in flight, although others have filled the window', () => {
     const pace = new TransferPace();
     const [first, second] = [pace.flowTo(TO), pace.flowTo(TO)];
     while (first.mayCut(0)) first.onCut(SEGMENT_BYTES);
@@ -111,7 +111,7 @@ describe('the pace of transfers', () => {
     expect(second.mayCut(0)).toBe(false);
   });
 
-  it('gives what a stream that ends had under way to the others, once', () => {
+  it('releases the in-flight bytes of a finished stream exactly once', () => {
     const pace = new TransferPace();
     const first = pace.flowTo(TO);
     const second = pace.flowTo(TO);

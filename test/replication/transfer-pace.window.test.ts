@@ -16,13 +16,13 @@ function roundTrips(window: TransferWindow, count: number, tookMs: number, fromM
   return nowMs;
 }
 
-test('the window of a learner grows to its limit within a few round trips while segments are taken in soon', () => {
+test('the window of a learner grows to its limit within a few round trips while segments are acknowledged promptly', () => {
   const window = new TransferWindow();
   roundTrips(window, 6, 40);
   expect(window.bytes).toBe(LIMITS.maxTransferBytes);
 });
 
-test('it has room for one more segment than fits at most', () => {
+test('it admits at most one segment more than fits', () => {
   const window = new TransferWindow();
   roundTrips(window, 6, 40);
   for (let sent = 0; window.hasSpace; sent += SEGMENT_BYTES) {
@@ -31,28 +31,28 @@ test('it has room for one more segment than fits at most', () => {
   }
 });
 
-test('segments that are late together make it smaller once, in proportion', () => {
+test('segments that are late together shrink it once, in proportion', () => {
   const window = new TransferWindow();
   const atMs = roundTrips(window, 6, 40);
   roundTrips(window, 1, 450, atMs);
   expect(window.bytes).toBeCloseTo(LIMITS.maxTransferBytes / 1.5, 0);
 });
 
-test('and at most to a half, however late they are', () => {
+test('it shrinks by at most half, however late they are', () => {
   const window = new TransferWindow();
   const atMs = roundTrips(window, 6, 40);
   roundTrips(window, 1, 60_000, atMs);
   expect(window.bytes).toBe(LIMITS.maxTransferBytes / 2);
 });
 
-test('it never gets smaller than one of the largest segments', () => {
+test('it never shrinks below the largest segment', () => {
   const window = new TransferWindow();
   roundTrips(window, 20, 5_000);
   expect(window.bytes).toBe(SEGMENT_BYTES);
   expect(window.hasSpace).toBe(true);
 });
 
-test('where the way takes its time, so much is under way that it is neither idle nor late', () => {
+test('with a long round trip, enough is in flight to keep the link busy without queueing', () => {
   const window = new TransferWindow();
   const bytesPerMs = 10_000;
   const inProgress: number[] = [];

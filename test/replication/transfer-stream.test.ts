@@ -77,18 +77,18 @@ function almostNothingHere(): Begun {
   return found;
 }
 
-test('what comes next is rebuilt while the window is full', () => {
+test('the next segment is rebuilt while the window is full', () => {
   const { store, stream, sealed } = almostNothingHere();
   expect(stream.cut(store, 0, true, NOW_MS)).toEqual(sealed.slice(WINDOW, WINDOW + 8));
   expect(types(stream, NOW_MS)).toHaveLength(WINDOW);
 });
 
-test('nothing is rebuilt ahead while memory is short', () => {
+test('nothing is rebuilt ahead while memory is low', () => {
   const { store, stream } = almostNothingHere();
   expect(stream.cut(store, 0, false, NOW_MS)).toEqual([]);
 });
 
-test('a learner that says nothing is asked, though there is something to rebuild meanwhile', () => {
+test('a silent learner is probed, although there are segments to rebuild meanwhile', () => {
   const { store, stream } = almostNothingHere();
   stream.cut(store, 0, true, NOW_MS);
   stream.takeReady(0, 1, NOW_MS);
@@ -98,7 +98,7 @@ test('a learner that says nothing is asked, though there is something to rebuild
   expect(types(stream, NOW_MS + 1_000)).toEqual(['transfer-verify']);
 });
 
-test('a learner that has nothing under way is not asked, however long others have the window', () => {
+test('a learner with nothing in flight is not probed, however long others hold the window', () => {
   const { store, stream, flow } = begun();
   flow.inProgress = WINDOW;
   stream.cut(store, 0, true, NOW_MS + 1_000);
@@ -108,7 +108,7 @@ test('a learner that has nothing under way is not asked, however long others hav
   expect(types(stream, NOW_MS + 2_000)).toEqual(['transfer-segment']);
 });
 
-test('a question whose answer is lost is asked again, though all that was under way has been taken in', () => {
+test('a probe whose reply is lost is repeated, although all segments in flight have been acknowledged', () => {
   const { store, stream, sealed } = begun();
   stream.cut(store, 0, true, NOW_MS);
   stream.takeReady(0, 1, NOW_MS);
@@ -119,7 +119,7 @@ test('a question whose answer is lost is asked again, though all that was under 
   expect(types(stream, NOW_MS + 600)).toEqual(['transfer-verify']);
 });
 
-test('how long a segment takes counts from when it goes out, not from its cut', () => {
+test('the latency of a segment counts from when it is sent, not from when it was captured', () => {
   const { store, stream, flow, sealed } = begun();
   stream.cut(store, 0, true, NOW_MS);
   stream.takeReady(0, 1, NOW_MS + 500);
@@ -127,7 +127,7 @@ test('how long a segment takes counts from when it goes out, not from its cut', 
   expect(flow.sentAtMs).toEqual([NOW_MS + 500]);
 });
 
-test('a stream that breaks leaves the window to others', () => {
+test('a broken stream releases its part of the window', () => {
   const { store, stream, flow } = begun();
   stream.cut(store, 0, true, NOW_MS);
   stream.break();

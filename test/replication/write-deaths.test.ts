@@ -77,7 +77,7 @@ function play({ victims }: Scene, at: number): readonly string[] | undefined {
 }
 
 describe.each(SCENES)('while a partition is written to, $what may die between any two messages', (scene) => {
-  it('and nothing that was acknowledged is missing, and all hold the same', () => {
+  it('and no acknowledged write is missing, and all members are identical', () => {
     const met = new Set<string>();
     for (let at = 0; ; at += STRIDE) {
       let found: readonly string[] | undefined;

@@ -46,14 +46,14 @@ test('a key is shown with its type, size, time to live and value', async () => {
   expect(await lookup.find(authContext, 'nut')).toMatchObject({ type: 'none' });
 });
 
-test('of a long value the beginning is shown, which ends between two characters', async () => {
+test('a long value is truncated at a character boundary', async () => {
   set('long', bytes('€'.repeat(10_000)), { type: 'forever' });
   const { value, isWhole, bytes: size } = await lookup.find(authContext, 'long');
   expect({ isWhole, size }).toEqual({ isWhole: false, size: 30_000 });
   expect(value).toMatch(/^€{5461}$/);
 });
 
-test('bytes that are no text are shown as base64, values and keys alike', async () => {
+test('binary keys and values are shown as base64', async () => {
   set('binary', Uint8Array.of(0, 255), { type: 'forever' });
   expect(await lookup.find(authContext, 'binary')).toMatchObject({ value: 'base64:AP8=' });
   store.apply({
@@ -79,7 +79,7 @@ test('a hash is shown with its fields', async () => {
   });
 });
 
-test('keys that begin alike are listed page by page', async () => {
+test('keys with a common prefix are listed page by page', async () => {
   for (let i = 0; i < 150; i++) set(`user:${i}`, bytes('x'), { type: 'forever' });
   set('other', bytes('x'), { type: 'forever' });
   const first = await lookup.list(authContext, 'user:', 0);
@@ -89,7 +89,7 @@ test('keys that begin alike are listed page by page', async () => {
   expect(new Set([...first.keys, ...second.keys].map(({ key }) => key)).size).toBe(150);
 });
 
-test('nobody is shown a key that it may not read', async () => {
+test('no user is shown a key that it may not read', async () => {
   set('mine:1', bytes('x'), { type: 'forever' });
   set('yours:1', bytes('x'), { type: 'forever' });
   const user = { name: 'default', role: 'read', passwords: [], needsNoPassword: true } as const;

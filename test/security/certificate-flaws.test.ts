@@ -26,13 +26,13 @@ beforeAll(async () => {
 });
 afterAll(() => authority.remove());
 
-test('one that is for servers only is none for a node, which is a client of the others, too', () => {
+test('a server-only certificate is not valid for a node, which is also a client of its peers', () => {
   expect(flawOf(FOR_SERVERS_ONLY, Date.now())).toMatch(
     /^has the wrong key usage: node certificates need both server and/,
   );
 });
 
-test('one is good from its first day to its last', async () => {
+test('a certificate is valid from its first day to its last', async () => {
   const { cert } = await authority.sign('n1', { isNode: true, days: 1 });
   const now = Date.now();
   expect([-100, 0, 2].map((days) => flawOf(cert, now + days * 86_400_000))).toEqual([
@@ -42,7 +42,7 @@ test('one is good from its first day to its last', async () => {
   ]);
 });
 
-describe('between two nodes, one of which has an expired one', () => {
+describe('between two nodes, one of which has an expired certificate', () => {
   const lines: string[] = [];
   const node = async (name: string, days: number): Promise<Security> => {
     const files = await authority.files(name, { days });

@@ -60,15 +60,15 @@ describe('gRPC', () => {
   const kv = Object.values(KvDefinition.methods).filter(({ requestStream }) => !requestStream);
   const cluster = Object.values(ClusterDefinition.methods);
 
-  test.each(kv)('Kv.$name asks who calls', async (method) => {
+  test.each(kv)('Kv.$name requires authentication', async (method) => {
     expect(await call(KvDefinition.fullName, method)).toBe(status.UNAUTHENTICATED);
   });
 
-  test.each(cluster)('Cluster.$name asks who calls', async (method) => {
+  test.each(cluster)('Cluster.$name requires authentication', async (method) => {
     expect(await call(ClusterDefinition.fullName, method)).toBe(status.UNAUTHENTICATED);
   });
 
-  test.each(cluster)('Cluster.$name is for an administrator, or only tells how things are', async (method) => {
+  test.each(cluster)('Cluster.$name requires an administrator, or only reports status', async (method) => {
     access.setUsers([ROOT, anonymous('write')]);
     const isHarmless = ['Status', 'NodeStatus', 'Activity', 'NodeActivity', 'Map'].includes(method.name);
     const found = await call(ClusterDefinition.fullName, method);
@@ -76,7 +76,7 @@ describe('gRPC', () => {
     else expect(found).toBe(status.PERMISSION_DENIED);
   });
 
-  test('requests of a session are looked at one by one', async () => {
+  test('each request of a session is authorized', async () => {
     const session = new SessionClient(address);
     const get = { type: 'get', key: Buffer.from('a') } as const;
     await expect(session.execute(get, 10_000, false)).rejects.toMatchObject({ code: 'NOT_AUTHENTICATED' });
@@ -87,7 +87,7 @@ describe('gRPC', () => {
     session.close();
   });
 
-  test('a password that the cluster does not know is no way in', async () => {
+  test('an unknown password is refused', async () => {
     const ofSomebody = new Client(address, credentials.createInsecure(), { 'grpc.enable_http_proxy': 0 });
     const metadata = new Metadata();
     metadata.set('authorization', `Basic ${Buffer.from('root:guess').toString('base64')}`);
@@ -116,7 +116,7 @@ describe('the Redis port', () => {
   /** As many words as the command wants. */
   const words = (name: string, arity: number): string[] => [name, ...Array<string>(Math.abs(arity) - 1).fill('1')];
 
-  test.each(commands)('$name asks who sends it', async ({ name, arity, flags }) => {
+  test.each(commands)('$name requires authentication', async ({ name, arity, flags }) => {
     const reply = await socket.ask(...words(name, arity));
     if (flags.includes('no_auth')) expect(reply).not.toMatch(/^-NOPERM/);
     else expect(reply).toMatch(/^-NOAUTH/);
@@ -148,7 +148,7 @@ describe('HTTP', () => {
   afterAll(() => server.close());
 
   test.each(Object.entries(ROUTES))(
-    '%s asks who looks, unless it is for probes',
+    '%s requires authentication, unless it is for probes',
     async (path, { needs, method = 'GET' }) => {
       const { status: code } = await fetch(`http://127.0.0.1:${server.port}${path}`, { method });
       expect(code).toBe(needs === undefined ? 200 : 401);

@@ -2,7 +2,7 @@ import { scryptSync } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { checkPassword, hashPassword } from '../../src/security/passwords.js';
 
-test('a password is right with its own hash, among whichever others', async () => {
+test('a password matches its own hash among any others', async () => {
   const [old, current] = [await hashPassword('cherry'), await hashPassword('plüm 🍑')];
   expect(await checkPassword('plüm 🍑', [old, current])).toBe(true);
   expect(await checkPassword('cherry', [old, current])).toBe(true);
@@ -18,13 +18,13 @@ test('an empty password and a whole file are refused', async () => {
   expect(await checkPassword(`${long}x`, [await hashPassword(long)])).toBe(false);
 });
 
-test('equal passwords have hashes that tell nothing of it', async () => {
+test('equal passwords have different hashes', async () => {
   const [one, other] = [await hashPassword('cherry'), await hashPassword('cherry')];
   expect(one.salt).not.toEqual(other.salt);
   expect(one.hash).not.toEqual(other.hash);
 });
 
-test('what was hashed once stays readable: scrypt with the parameters that are written here', async () => {
+test('stored hashes stay verifiable: scrypt with fixed parameters', async () => {
   const { salt, cost, hash } = await hashPassword('cherry');
   expect([salt.length, cost, hash.length]).toEqual([16, 14, 32]);
   expect(hash).toEqual(new Uint8Array(scryptSync('cherry', salt, 32, { N: 2 ** 14, r: 8, p: 1 })));

@@ -98,13 +98,13 @@ describe('a port for nodes that share a secret', () => {
   };
   const SECRET = 'a secret of more than thirty-two characters';
 
-  test('takes whoever knows it', async () => {
+  test('accepts a peer that knows it', async () => {
     const one = security(options('s1', SECRET));
     const port = await open(one.guardNodes(PROTOCOL));
     expect(await ask(one.dialer, port)).toBe('proven -');
   });
 
-  test('tells the log once of whoever comes again and again, however many others do', async () => {
+  test('logs a repeatedly refused peer once, however many others are refused', async () => {
     const lines: unknown[] = [];
     const logger = { ...NULL_LOGGER, warn: (fields: unknown) => void lines.push(fields) };
     const made = protect(options('s1', SECRET), { logger, onRefused: () => undefined, clusterVersion: () => 2 });
@@ -121,7 +121,7 @@ describe('a port for nodes that share a secret', () => {
     expect(lines).toHaveLength(1_101);
   });
 
-  test('takes nobody with another one, in the clear, or with a certificate', async () => {
+  test('refuses another secret, plaintext, and a certificate', async () => {
     const port = await open(security(options('s1', SECRET)).guardNodes(PROTOCOL));
     const other = security(options('s2', `${SECRET}!`));
     expect(await ask(other.dialer, port)).toMatch(/^error|^closed/);
@@ -132,7 +132,7 @@ describe('a port for nodes that share a secret', () => {
     expect(refused).toContain('handshake');
   });
 
-  test('knows nodes on a port of clients, who need no TLS there', async () => {
+  test('recognizes nodes on a client port, where clients need no TLS', async () => {
     const one = security(options('s1', SECRET));
     const port = await open(one.guardClients(PROTOCOL));
     expect(await ask(one.dialer, port)).toBe('proven -');
@@ -140,7 +140,7 @@ describe('a port for nodes that share a secret', () => {
     expect(await ask(clientDialer({ tls: { clusterSecret: SECRET } }), port)).toBe('proven -');
   });
 
-  test('does not work with one that could be guessed', () => {
+  test('refuses a guessable secret', () => {
     expect(() => security(options('short', 'hunter2'))).toThrow(/32 characters/);
   });
 });
@@ -155,7 +155,7 @@ describe('a port with certificates', () => {
     port = await open(only === 'nodes' ? nodes.guardNodes(PROTOCOL) : nodes.guardClients(PROTOCOL));
   };
 
-  test('tells nodes, clients with a certificate and those without', async () => {
+  test('distinguishes nodes, clients with a certificate and those without', async () => {
     await start('clients');
     const ca = authority.caText;
     expect(await ask(nodes.dialer, port)).toBe('proven n1');
@@ -164,7 +164,7 @@ describe('a port with certificates', () => {
     expect(await ask(PLAIN, port)).toBe('this port requires TLS');
   });
 
-  test('takes nodes only where nobody else has business', async () => {
+  test('accepts only nodes on a peer port', async () => {
     await start('nodes');
     const ca = authority.caText;
     expect(await ask(nodes.dialer, port)).toBe('proven n1');
@@ -173,7 +173,7 @@ describe('a port with certificates', () => {
     await expect.poll(() => refused).toEqual(['not-a-node', 'not-a-node']);
   });
 
-  test('refuses certificates of another authority, and those that have ended', async () => {
+  test('refuses certificates of another authority, and expired ones', async () => {
     await start('clients');
     const ca = authority.caText;
     expect(await ask(client({ ca, ...(await strangers.sign('n1', { isNode: true })) }), port)).toMatch(
@@ -185,14 +185,14 @@ describe('a port with certificates', () => {
     await expect.poll(() => refused).toEqual(['certificate', 'certificate']);
   });
 
-  test('is refused by whoever trusts another authority, or looks for another name', async () => {
+  test('is refused by a client that trusts another authority or expects another name', async () => {
     await start('clients');
     expect(await ask(client({ ca: strangers.caText }), port)).toMatch(/^error: .*certificate/);
     expect(await ask(client({ ca: authority.caText, serverName: 'cache.example.com' }), port)).toMatch(/altnames/);
     expect(await ask(client({ ca: authority.caText }), port, 'localhost')).toBe('no -');
   });
 
-  test('does not begin with one that no other node would believe', async () => {
+  test('does not start with a certificate that no other node would trust', async () => {
     const files = await authority.files('shop', { isNode: false });
     const options = (hasOwnAuthority: boolean): SecurityOptions => {
       return { takesPlain: false, clients: files, nodes: { by: 'certificate', files, hasOwnAuthority } };
@@ -201,7 +201,7 @@ describe('a port with certificates', () => {
     expect(security(options(true)).daysLeft(Date.now())).toBeGreaterThan(0);
   });
 
-  test('is refused by everybody when its own has ended', async () => {
+  test('is refused by all peers when its own certificate has expired', async () => {
     const files = await authority.files('old', { days: -1 });
     const old = security({
       takesPlain: false,
@@ -213,7 +213,7 @@ describe('a port with certificates', () => {
     expect(old.daysLeft(Date.now())).toBeLessThan(0);
   });
 
-  test('shows new ones as soon as they have changed, and ends no connection', async () => {
+  test('presents new certificates as soon as they change, and closes no connection', async () => {
     await start('clients');
     const files = { cert: join(authority.folder, 'n1.pem'), key: join(authority.folder, 'n1-key.pem') };
     expect(await ask(client({ ca: authority.caText }), port)).toBe('no -');
@@ -230,7 +230,7 @@ describe('a port with certificates', () => {
     expect(await ask(renewed, port)).toBe('no -');
   });
 
-  test('with an authority of their own, nodes need no mark', async () => {
+  test('with their own authority, node certificates need no marker', async () => {
     const files = await strangers.files('n1', { isNode: false, hosts: ['127.0.0.1'] });
     const own = security({
       takesPlain: false,
@@ -245,8 +245,8 @@ describe('a port with certificates', () => {
   });
 });
 
-describe('while a cluster changes to TLS', () => {
-  test('both are taken, and each end finds out what the other can', async () => {
+describe('while a cluster migrates to TLS', () => {
+  test('both TLS and plaintext are accepted, and each end detects what the other supports', async () => {
     const changing = security(await withCertificates('n1', true));
     const port = await open(changing.guardNodes(PROTOCOL));
     expect(await ask(changing.dialer, port)).toBe('proven n1');
@@ -259,7 +259,7 @@ describe('while a cluster changes to TLS', () => {
     await expect.poll(() => ask(changing.dialer, old)).toBe('believed -');
   });
 
-  test('a node of a release without TLS is never sent any', async () => {
+  test('a node of a release without TLS is never sent a handshake', async () => {
     const changing = security(await withCertificates('n1', true), 1);
     const port = await open({
       watch: (onConnection) => (socket) => onConnection(socket, { node: 'believed', certificateName: undefined }),
@@ -267,7 +267,7 @@ describe('while a cluster changes to TLS', () => {
     expect(await ask(changing.dialer, port)).toBe('believed -');
   });
 
-  test('who has changed wholly is spoken to in TLS', async () => {
+  test('a fully migrated node is contacted over TLS', async () => {
     const changed = security(await withCertificates('n1'));
     const port = await open(changed.guardNodes({ ...PROTOCOL, refusal: '' }));
     const changing = security(await withCertificates('n2', true), 1);
@@ -275,7 +275,7 @@ describe('while a cluster changes to TLS', () => {
   });
 });
 
-test('a client that connects for later is taken when it has said nothing for a while, and once', async () => {
+test('a silent client is accepted once, after a delay', async () => {
   const both = security(await withCertificates('n1', true));
   const port = await open(both.guardClients(PROTOCOL));
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
@@ -296,7 +296,7 @@ test('a client that connects for later is taken when it has said nothing for a w
   vi.useRealTimers();
 });
 
-test('whoever begins where an earlier session has ended is no node for that', async () => {
+test('resuming a TLS session does not authenticate a node', async () => {
   const both = security({
     takesPlain: false,
     clients: await authority.files('n1'),

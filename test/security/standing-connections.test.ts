@@ -65,8 +65,8 @@ async function programAt(access: Access): Promise<DcacheClient> {
   return client;
 }
 
-describe('while a node does not know yet which users there are', () => {
-  test('Redis clients wait, whatever they ask', async () => {
+describe('while a node does not know the users yet', () => {
+  test('all commands of Redis clients wait', async () => {
     const access = newAccess();
     const port = await redisPort(access);
     const [silent, named, greeting] = await Promise.all([port.connect(), port.connect(), port.connect()]);
@@ -84,7 +84,7 @@ describe('while a node does not know yet which users there are', () => {
   test.each([
     ['there are users', async () => [await shop()]],
     ['there are no users', () => Promise.resolve([])],
-  ])('so does a program that names itself: %s', async (_, users) => {
+  ])('so does a program that authenticates: %s', async (_, users) => {
     const access = newAccess();
     const asked = (await programAt(access)).get('a');
     access.setUsers(await users());
@@ -93,7 +93,7 @@ describe('while a node does not know yet which users there are', () => {
 });
 
 describe('when users change', () => {
-  test('a program that named itself before there were some goes on', async () => {
+  test('a program that authenticated before there were users continues', async () => {
     const access = newAccess([]);
     const program = await programAt(access);
     await program.set('a', '1');
@@ -101,7 +101,7 @@ describe('when users change', () => {
     await program.set('a', '2');
   });
 
-  test('a program goes on where its user has been made anew with the same password, and not with another', async () => {
+  test('a program continues if its user is recreated with the same password, but not with another', async () => {
     const access = newAccess([await shop()]);
     const program = await programAt(access);
     await program.set('a', '1');
@@ -111,7 +111,7 @@ describe('when users change', () => {
     await expect(program.set('a', '3')).rejects.toMatchObject({ code: 'NOT_AUTHENTICATED', outcome: 'not-done' });
   });
 
-  test('clients that send a password which nobody asks for go on as the user default', async () => {
+  test('clients that send an unneeded password continue as the user default', async () => {
     const access = newAccess([]);
     const port = await redisPort(access);
     const [old, young, terse] = await Promise.all([port.connect(), port.connect(), port.connect()]);
@@ -125,7 +125,7 @@ describe('when users change', () => {
   test.each([
     ['that was let in with any password', ['AUTH', 'default', 'any']],
     ['that was told that there are none', ['AUTH', 'any']],
-  ])('a Redis connection %s ends, so that its client names itself anew', async (_, auth) => {
+  ])('a Redis connection %s is closed, so that its client authenticates again', async (_, auth) => {
     const access = newAccess([]);
     const port = await redisPort(access);
     const [named, silent] = await Promise.all([port.connect(), port.connect()]);

@@ -55,19 +55,19 @@ const authContext = (access: Access, identity: Identity = UNAUTHENTICATED_IDENTI
   new AuthContext(access, { identity, from: '10.0.0.9' });
 
 describe('without users', () => {
-  test('everybody may do everything', () => {
+  test('every client may do everything', () => {
     const anybody = authContext(accessFor());
     anybody.check(set('a'));
     anybody.may('admin');
   });
 
-  test('a port that is only for users serves nobody', () => {
+  test('a port that requires users serves no client', () => {
     const access = accessFor();
     const asked = new AuthContext(access, { identity: UNAUTHENTICATED_IDENTITY, from: '10.0.0.9', needsUser: true });
     expect(() => asked.check(get('a'))).toThrow(expect.objectContaining({ code: 'NOT_AUTHENTICATED' }));
   });
 
-  test('what claims to be forwarded is believed, and not any more as soon as there is one', () => {
+  test('a request that claims to be forwarded is trusted only until a user exists', () => {
     const access = accessFor();
     const node = authContext(access, UNRESTRICTED_IDENTITY);
     expect(node.mayForward).toBe(true);
@@ -80,7 +80,7 @@ describe('without users', () => {
 describe('before it is known whether there are users', () => {
   const unknown = (): Access => new Access(logins().logins, false);
 
-  test('only the state of the cluster is told, and nodes go on', () => {
+  test('only the cluster status is served, and nodes keep working', () => {
     const asked = authContext(unknown(), UNRESTRICTED_IDENTITY);
     expect(asked.mustWait).toBe(true);
     asked.may('read');
@@ -89,7 +89,7 @@ describe('before it is known whether there are users', () => {
     expect(authContext(unknown(), { ...UNAUTHENTICATED_IDENTITY, node: 'proven' }).mustWait).toBe(false);
   });
 
-  test('requests wait, and are then looked at', async () => {
+  test('requests wait, and are then authorized', async () => {
     const access = unknown();
     const cache = new FakeCache(() => Promise.resolve({ type: 'count', keys: 7 }), undefined, access);
     const ask = (): Promise<unknown> => cache.service.execute(authContext(access), { type: 'count' }, 60_000, false);
@@ -106,7 +106,7 @@ describe('before it is known whether there are users', () => {
     await expect(waiting).rejects.toMatchObject({ code: 'NOT_AUTHENTICATED' });
   });
 
-  test('where too few nodes are up, that is what is told, and at once', async () => {
+  test('if too few nodes are up, that is reported at once', async () => {
     const access = unknown();
     const cache = new FakeCache(() => Promise.reject(new Error('it got through')), undefined, access);
     const shortage = new DcacheError('NOT_ENOUGH_NODES', '1 of 3 nodes up, 2 needed');
@@ -114,7 +114,7 @@ describe('before it is known whether there are users', () => {
     await expect(cache.service.execute(authContext(access), { type: 'count' }, 60_000, false)).rejects.toBe(shortage);
   });
 
-  test('nobody waits for ever', async () => {
+  test('no request waits forever', async () => {
     const access = unknown();
     const cache = new FakeCache(() => Promise.reject(new Error('it got through')), undefined, access);
     await expect(cache.service.execute(authContext(access), { type: 'count' }, 1, false)).rejects.toMatchObject({
@@ -126,7 +126,7 @@ describe('before it is known whether there are users', () => {
 describe('with users', () => {
   const root = user('root', 'admin');
 
-  test('a client that says nothing may do nothing, unless there is a default user for it', () => {
+  test('an unauthenticated client may do nothing, unless there is a default user', () => {
     const access = accessFor(root);
     const silent = authContext(access);
     expect(() => silent.check(get('a'))).toThrow(expect.objectContaining({ code: 'NOT_AUTHENTICATED' }));
@@ -135,7 +135,7 @@ describe('with users', () => {
     expect(() => silent.check(set('a'))).toThrow(expect.objectContaining({ code: 'NOT_ALLOWED' }));
   });
 
-  test('each role may do what the ones before may', async () => {
+  test('each role includes the permissions of the lower ones', async () => {
     const roles: Role[] = ['read', 'write', 'admin'];
     const allowed = await Promise.all(
       roles.map(async (role) => {
@@ -155,7 +155,7 @@ describe('with users', () => {
     expect(allowed).toEqual([['read'], ['read', 'write'], ['read', 'write', 'admin']]);
   });
 
-  test('keys are its own by their prefix, also in transactions, scans and when all are deleted', async () => {
+  test('keys are restricted by prefix, also in transactions, scans and flushes', async () => {
     const access = accessFor(root, user('shop', 'write', { prefixes: [bytes('shop:')] }));
     const shop = authContext(access);
     await shop.logIn('shop', 'right');
@@ -187,7 +187,7 @@ describe('with users', () => {
     expect(() => stranger.check(get('a'))).toThrow(/no user "nobody"/);
   });
 
-  test('a connection has what its user has at that moment', async () => {
+  test('a connection has the current permissions of its user', async () => {
     const access = accessFor(root, user('shop', 'write'));
     const shop = authContext(access);
     await shop.logIn('shop', 'right');
@@ -202,7 +202,7 @@ describe('with users', () => {
   });
 });
 
-test('a page is not for a client that has lost its user while it was made', async () => {
+test('a page is withheld from a client whose user was removed while it was built', async () => {
   const access = accessFor(user('root', 'admin'), user('shop', 'read', { prefixes: [bytes('shop:')] }));
   const entry = { key: bytes('other:1'), value: bytes(''), version: 1, ttlMs: null };
   const cache = new FakeCache(
@@ -222,7 +222,7 @@ test('a page is not for a client that has lost its user while it was made', asyn
 describe('passwords', () => {
   const shop = user('shop', 'read');
 
-  test('wrong ones change nothing for a connection, and whoever goes on guessing waits longer and longer', async () => {
+  test('wrong ones do not change a connection, and repeated guesses back off', async () => {
     const { logins: made, waitedMs, failed } = logins();
     const access = new Access(made);
     access.setUsers([shop]);
@@ -236,7 +236,7 @@ describe('passwords', () => {
     asked.check(get('a'));
   });
 
-  test('an old one that programs go on trying is refused at once, and does not keep the new one waiting', async () => {
+  test('an old one that programs keep trying is refused at once, and does not delay the new one', async () => {
     const { logins: made, waitedMs, failed } = logins();
     const access = new Access(made);
     access.setUsers([user('shop', 'read', { passwords: [newHash] })]);
@@ -250,7 +250,7 @@ describe('passwords', () => {
     await authContext(access).logIn('shop', 'right');
   });
 
-  test('so many may be tried at a time, those that wait their pause included', async () => {
+  test('concurrent attempts are limited, including those in backoff', async () => {
     const made = new PasswordLogins({
       logger: NULL_LOGGER,
       nowMs: () => 0,
@@ -261,7 +261,7 @@ describe('passwords', () => {
     await expect(made.check(shop, 'shop', 'one more', 'there')).rejects.toMatchObject({ code: 'OVERLOADED' });
   });
 
-  test('users that do not exist are told from others by nothing', async () => {
+  test('unknown users are indistinguishable from others', async () => {
     const { logins: made } = logins();
     const access = new Access(made);
     access.setUsers([shop]);
@@ -275,7 +275,7 @@ describe('passwords', () => {
     expect(messages[0]).toBe(messages[1]);
   });
 
-  test('a hundred connections with the same one are one check, and later ones none', async () => {
+  test('a hundred connections with the same password need one check, and later ones none', async () => {
     let checks = 0;
     const counted: PasswordHash = {
       ...rightHash,

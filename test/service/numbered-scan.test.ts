@@ -70,7 +70,7 @@ describe.each([
   ['raft mode', 0],
   ['ecc mode', 5],
 ])('a scan in %s', (_, partitions) => {
-  test('names each key that is there throughout exactly once, and ends', async () => {
+  test('returns each key that exists throughout exactly once, and terminates', async () => {
     await fc.assert(
       fc.asyncProperty(someKeys, fc.integer({ min: 1, max: 12 }), async (keys, limit) => {
         const cache = new Cache(partitions);
@@ -97,7 +97,7 @@ describe.each([
     );
   });
 
-  test('ends with a cursor that nobody has given', async () => {
+  test('terminates for an unknown cursor', async () => {
     const cache = new Cache(partitions);
     cache.partitions[0]?.push({ tag: 5, name: 'a' });
     for (const from of [1, 12_345, 2 ** 32, 2 ** 53 - 1, 2 ** 64]) {
@@ -108,7 +108,7 @@ describe.each([
   });
 });
 
-test('a node that does not know the partitions yet does not say that a scan is over', async () => {
+test('a node that does not know the partitions yet does not report a scan as complete', async () => {
   const cache = new Cache(2);
   cache.partitions[1]?.push({ tag: 5, name: 'a' });
   const { entries } = await cache.page(1 + 2 ** 32, 10, { isPartitioned: true, partitions: 0 });

@@ -39,7 +39,7 @@ test('in raft mode requests go to the leader', () => {
   });
 });
 
-test('how often each group has lost data is told with them', () => {
+test('the topology includes the number of data losses of each group', () => {
   const lost = applyAll(newMap(2, 1), [
     { type: 'accept-loss', group: 1, epoch: 1, survivors: [life(1)], beginners: [] },
   ]);
@@ -56,7 +56,7 @@ test('in ecc mode they go to the primaries, group by group, and not to the Raft 
   });
 });
 
-test('an acting primary counts; nobody, and one whose address is not known, is empty', () => {
+test('an acting primary counts; a missing primary or an unknown address is empty', () => {
   const map = newMap(2, 1);
   const groups = map.groups.map((group) => ({
     ...group,
@@ -68,7 +68,7 @@ test('an acting primary counts; nobody, and one whose address is not known, is e
   expect(primaries).toEqual(['', 'h2:1', 'h2:1', '', '', '']);
 });
 
-test('nothing is known before the control side has told anything', () => {
+test('nothing is known before the first update from the control thread', () => {
   expect(topologyOf('ecc', { currentView: undefined, map: undefined, appliedIndex: 0 })).toMatchObject({
     nodes: [],
     primaries: [],

@@ -21,13 +21,13 @@ test.each([
   [['--cut', '{'], 'JSON'],
   [['--minimize', '--seeds', '2'], 'for one seed'],
   [['--sed', '1'], "'--sed'"],
-])('%j cannot be used, and it says why', async (args, why) => {
+])('%j is refused with the reason', async (args, why) => {
   const { code, text } = await said(...args);
   expect(code).toBe(EXIT_CODES.usage);
   expect(text).toContain(why);
 });
 
-test('one seed tells its trace, the same each time', async () => {
+test('one seed prints the same trace each time', async () => {
   const [first, second] = [await said('--seed', '3', '--mode', 'raft'), await said('--seed', '3', '--mode', 'raft')];
   expect(first.code).toBe(0);
   expect(first.text).toMatch(/^seed 3 passed, trace [0-9a-f]{16}/);

@@ -9,7 +9,7 @@ const SPREAD = ALL.slice(0, 8);
 const TOGETHER = ALL.slice(8);
 const NAMES = ['a', 'session:42', '{cart:7}items', '}{', '{}', 'ÿÛ'].map(bytes);
 
-test('a key is known by its name and its database, and that of database 0 is the name', () => {
+test('a key is identified by its name and database, and by its name alone in database 0', () => {
   for (const name of NAMES) {
     expect(keyIn(0, name)).toBe(name);
     for (const database of ALL) {
@@ -20,12 +20,12 @@ test('a key is known by its name and its database, and that of database 0 is the
   }
 });
 
-test('people are shown it with its database', () => {
+test('a key is displayed with its database', () => {
   const shown = [0, 9].map((database) => Buffer.from(shownName(keyIn(database, bytes('cart:7')))).toString());
   expect(shown).toEqual(['cart:7', 'cart:7 (database 9)']);
 });
 
-test('what merely begins like a mark has none', () => {
+test('a key that merely starts like a database prefix is in database 0', () => {
   for (const key of [[0xff], [0xff, 0xdb], [0xff, 0xdb, 1, 0x16], [0xff, 0xdb, 1, 0x16, 0], [0xff, 0xdb, 0, 0, 0, 1]]) {
     expect(databaseOf(Uint8Array.from(key))).toBe(0);
   }
@@ -38,14 +38,14 @@ describe('the slot of a key', () => {
     }
   });
 
-  test('is one for each of the databases 8 to 15, in different eighths of all', () => {
+  test('is fixed for each of the databases 8 to 15, each in a different eighth of the slots', () => {
     const slots = TOGETHER.map((database) => new Set(NAMES.map((name) => slotOf(keyIn(database, name)))));
     expect(slots.map(({ size }) => size)).toEqual(TOGETHER.map(() => 1));
     expect(new Set(slots.map(([slot = 0]) => partitionNumber(slot, 8))).size).toBe(8);
   });
 });
 
-test('keys of other databases are counted, and nothing is kept where there are none', () => {
+test('keys of other databases are counted, without memory for empty databases', () => {
   const [one, other] = [keyIn(1, bytes('a')), keyIn(15, bytes('a'))];
   expect(recounted(NONE_MARKED, bytes('ÿ'), 1)).toBe(NONE_MARKED);
   const counts = recounted(recounted(recounted(NONE_MARKED, one, 1), other, 1), other, 1);

@@ -21,7 +21,7 @@ function isKnown(misses: NotedMisses, miss: string): boolean {
   return settled.type === 'set' && settled.condition.type === 'absent' && !('miss' in settled.condition);
 }
 
-test('a miss is noted only when that is asked for, and only if there is no value', () => {
+test('a miss is recorded only on request, and only if there is no value', () => {
   const misses = new NotedMisses(1);
   const missing = { type: 'get', value: null, version: 0 } as const;
   const found = { type: 'get', value: key, version: 3 } as const;
@@ -29,13 +29,13 @@ test('a miss is noted only when that is asked for, and only if there is no value
   expect(misses.answer({ type: 'get', key, notesMiss: true }, found)).toBe(found);
 });
 
-test('of those who have missed a key together, one stores its value', () => {
+test('of concurrent clients that missed a key, one stores its value', () => {
   const misses = new NotedMisses(1);
   const [first, second] = [noteIn(misses), noteIn(misses)];
   expect([isKnown(misses, second), isKnown(misses, first)]).toEqual([true, false]);
 });
 
-describe('a miss is over', () => {
+describe('a recorded miss ends', () => {
   const set = { type: 'set', key, value: key, lifetime: FOREVER, condition: ALWAYS, returnOld: false } as const;
   const remove = { type: 'delete', key, condition: ALWAYS } as const;
   const writes: WriteRequest[] = [
@@ -65,14 +65,14 @@ describe('a miss is over', () => {
     expect(isKnown(misses, miss)).toBe(true);
   });
 
-  test('with the primaryship in which it was noted', () => {
+  test('with the epoch in which it was recorded', () => {
     const miss = noteIn(new NotedMisses(1));
     const next = new NotedMisses(2);
     noteIn(next);
     expect(isKnown(next, miss)).toBe(false);
   });
 
-  test('when more are noted than are remembered', () => {
+  test('when too many are recorded', () => {
     const misses = new NotedMisses(1);
     const miss = noteIn(misses);
     for (let i = 0; i < 65_600; i++) noteIn(misses, bytes(`key ${i}`));

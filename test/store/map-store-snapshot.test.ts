@@ -18,7 +18,7 @@ const someStore = fc.array(someWrite, { maxLength: 30 }).map((writes) => {
 
 const bytesOf = (store: MapStore): Uint8Array => concatBytes([...store.snapshot().pieces()]);
 
-test('a restored store equals the one that was cut, however the bytes are cut into pieces', () => {
+test('a restored store equals the captured one, however the bytes are chunked', () => {
   fc.assert(
     fc.property(someStore, fc.array(fc.nat(), { maxLength: 8 }), (store, cuts) => {
       const bytes = bytesOf(store);
@@ -34,7 +34,7 @@ test('a restored store equals the one that was cut, however the bytes are cut in
   );
 });
 
-test('the restored store goes on like the other: versions and expiries included', () => {
+test('the restored store behaves like the original, including versions and expiry times', () => {
   fc.assert(
     fc.property(someStore, fc.array(someWrite, { maxLength: 10 }), (store, later) => {
       const restored = new MapStore();
@@ -82,7 +82,7 @@ test('a snapshot of a later format is refused by name', () => {
   expect(() => restore.finish()).toThrow('store snapshot of format 3, this version reads 2');
 });
 
-test('a large state comes in pieces', () => {
+test('a large state is streamed in chunks', () => {
   const store = new MapStore();
   for (let i = 0; i < 8; i++) store.apply(set(Uint8Array.of(i), new Uint8Array(200_000)));
   const pieces = [...store.snapshot().pieces()];

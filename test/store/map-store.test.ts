@@ -23,20 +23,20 @@ const get = (key: string): string | undefined => {
 const inspect = (key: string, nowMs = 0): ReadReply => store.read({ type: 'inspect', key: bytes(key) }, nowMs);
 
 describe('set', () => {
-  test('draws a new version for every write that takes effect, over all keys', () => {
+  test('assigns a new store-wide version to every write that takes effect', () => {
     expect(set('a', '1')).toEqual({ type: 'set', applied: true, version: 1, old: null });
     expect(set('b', '1')).toMatchObject({ version: 2 });
     expect(set('a', '2')).toMatchObject({ version: 3 });
   });
 
-  test('keeps bytes of its own: the request may be written over afterwards', () => {
+  test('copies its bytes, so the request may be overwritten afterwards', () => {
     const value = Buffer.from('mine');
     store.apply({ type: 'set', key: bytes('a'), value, lifetime: FOREVER, condition: ALWAYS, returnOld: false });
     value.fill(0);
     expect(get('a')).toBe('mine');
   });
 
-  test('answers with the value before when asked to, also when the condition fails', () => {
+  test('returns the previous value on request, also when the condition fails', () => {
     set('a', 'old');
     expect(set('a', 'new', { returnOld: true })).toMatchObject({ applied: true, old: bytes('old') });
     const failed = set('a', 'x', { returnOld: true, condition: { type: 'absent' } });
@@ -80,7 +80,7 @@ describe('delete', () => {
 describe('expiry', () => {
   const ttl = (ttlMs: number): object => ({ lifetime: { type: 'ttl', ttlMs } });
 
-  test("counts from the log's time and happens at it, not before", () => {
+  test("counts from the log time and happens exactly at it", () => {
     store.advanceTime(1_000);
     set('a', '1', ttl(500));
     expect(store.upkeepDueMs).toBe(1_500);
@@ -91,7 +91,7 @@ describe('expiry', () => {
     expect(store.upkeepDueMs).toBe(Infinity);
   });
 
-  test('does not follow the clock of the node that reads: the key is there until the log says otherwise', () => {
+  test('ignores the clock of the reading node: the key exists until the log expires it', () => {
     set('a', '1', ttl(500));
     expect(inspect('a', 400)).toMatchObject({ found: true, ttlMs: 100 });
     expect(inspect('a', 9_999)).toMatchObject({ found: true, ttlMs: 1 });
@@ -103,7 +103,7 @@ describe('expiry', () => {
     expect(store.timeMs).toBe(1_000);
   });
 
-  test('is forgotten with an overwritten value, kept with keep, changed by expire', () => {
+  test('is cleared by an overwrite, kept with keep, and changed by expire', () => {
     set('a', '1', ttl(500));
     set('a', '2');
     expect(store.upkeepDueMs).toBe(Infinity);
@@ -157,7 +157,7 @@ describe('increment', () => {
 });
 
 describe('append', () => {
-  test('adds to a value, and makes one of nothing', () => {
+  test('extends a value, and creates a missing one', () => {
     const append = { type: 'append', key: bytes('a'), value: bytes('x') } as const;
     expect(store.apply(append)).toEqual({ type: 'append', valueBytes: 1, version: 1 });
     expect(store.apply(append)).toEqual({ type: 'append', valueBytes: 2, version: 2 });
@@ -196,7 +196,7 @@ describe('scan', () => {
     expect(keysOf('d', 10)).toEqual([[]]);
   });
 
-  test('leaves values out unless they are asked for, and tells versions and time left', () => {
+  test('omits values unless they are requested, and reports versions and TTLs', () => {
     set('a', 'value', { lifetime: { type: 'ttl', ttlMs: 500 } });
     const page = { type: 'scan', prefix: bytes(''), cursor: new Uint8Array(0), limit: 9 } as const;
     const entry = { key: bytes('a'), version: 1, ttlMs: 400 };
@@ -236,7 +236,7 @@ test('flush removes every key and says how many', () => {
   expect(store.upkeepDueMs).toBe(Infinity);
 });
 
-test('two stores that were fed the same are equal, their counts are exact, and another write makes them differ', () => {
+test('two stores with the same input are equal, their counts are exact, and another write makes them differ', () => {
   const step = fc.record({ write: someWrite, afterMs: fc.integer({ min: 0, max: 50_000 }) });
   fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), (steps) => {

@@ -28,18 +28,18 @@ test.each([
 });
 
 test.each(['', '.', 'e5', '1e', '1.2.3', '0x10', 'nan', 'inf', ' 1', '1 ', '1\n', '--1', '1e309', '9999e307', '1,5'])(
-  '%j is no number',
+  '%j is not a number',
   (text) => {
     expect(parseDecimal(text)).toBeUndefined();
   },
 );
 
-test('neither is a text so long that reading it would hold up a node', () => {
+test('a text so long that parsing it would block a node is not a number', () => {
   expect(parseDecimal(`0.${'1'.repeat(1_000_000)}`)).toBeUndefined();
   expect(parseDecimal('1'.repeat(1_000_000))).toBeUndefined();
 });
 
-test('what is written is read as the same', () => {
+test('a formatted number parses to the same number', () => {
   fc.assert(
     fc.property(fc.bigInt({ min: -(10n ** 40n), max: 10n ** 40n }), (units) => {
       expect(parseDecimal(formatDecimal(units))).toBe(units);

@@ -30,16 +30,16 @@ test.each([
   'one',
   '9223372036854775808',
   '-9223372036854775809',
-])('"%s" is not one', (text) => {
+])('"%s" is not an integer', (text) => {
   expect(decodeInteger(bytes(text))).toBeUndefined();
 });
 
-test('bytes that are not text are not one', () => {
+test('binary data is not an integer', () => {
   expect(decodeInteger(Uint8Array.of(0xff, 0x31))).toBeUndefined();
   expect(decodeInteger(new Uint8Array(1_000_000))).toBeUndefined();
 });
 
-test('64 bits end where they end', () => {
+test('the range is exactly 64 bits', () => {
   expect([isInt64(2n ** 63n - 1n), isInt64(2n ** 63n), isInt64(-(2n ** 63n)), isInt64(-(2n ** 63n) - 1n)]).toEqual([
     true,
     false,

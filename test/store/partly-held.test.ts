@@ -40,7 +40,7 @@ function giveBack(numbers: readonly number[]): void {
 }
 
 describe('the removal of all keys', () => {
-  test('takes the keys a few at a time', () => {
+  test('removes a few keys at a time', () => {
     let from: number | undefined = FIRST_TAG;
     let removed = 0;
     for (let calls = 0; from !== undefined; calls++) {
@@ -56,7 +56,7 @@ describe('the removal of all keys', () => {
     expect(store.partition.index.size).toBe(0);
   });
 
-  test('names the segments that it needs, and goes on with them', () => {
+  test('names the segments that it needs, and continues with them', () => {
     dropSealed();
     let from: number | undefined = FIRST_TAG;
     let removed = 0;
@@ -71,7 +71,7 @@ describe('the removal of all keys', () => {
   });
 });
 
-describe('a hash of which most buckets are elsewhere', () => {
+describe('a hash whose buckets are mostly not resident', () => {
   const hash = bytes('hash');
   const value = bytes('v');
 
@@ -98,14 +98,14 @@ describe('a hash of which most buckets are elsewhere', () => {
     expect(values.keyCount).toBe(keys);
   }
 
-  test('ends at once, and what is left of it is cleared away later', () => {
+  test('is deleted at once, and its remains are freed later', () => {
     expect(store.delete(hash, 5)).toBe(true);
     expect(store.lookUp(hash, 5)).toBe('miss');
     expect(store.values.keyCount).toBe(KEYS + 1);
     expectLeft(0);
   });
 
-  test('gives way to a string, and to another hash', () => {
+  test('can be replaced by a string, and by another hash', () => {
     store.set(hash, value, 10_000, 5);
     expect(store.lookUp(hash, 5)).toBe('hit');
     expect(store.entry.value()).toEqual(value);

@@ -19,7 +19,7 @@ function scanAll(store: SegmentStore, prefix: string, limit: number, between: ()
 }
 
 describe('scan', () => {
-  it('returns every key that is there throughout exactly once while others come, go, move and expire', () => {
+  it('returns every key that exists throughout exactly once while others are added, deleted, moved and expired', () => {
     fc.assert(
       fc.property(
         fc.nat(),
@@ -49,7 +49,7 @@ describe('scan', () => {
     );
   });
 
-  it('returns the keys with the prefix only, of large values the key once', () => {
+  it('returns only keys with the prefix, and the key of a large value once', () => {
     const store = smallStore();
     store.set(bytes('user:1'), patterned(10, 1), 1, 0);
     store.set(bytes('user:2'), patterned(40_000, 1), 2, 0);
@@ -60,7 +60,7 @@ describe('scan', () => {
     expect(scanAll(store, 'nobody', 1)).toEqual([]);
   });
 
-  it('leaves out what has expired', () => {
+  it('omits expired keys', () => {
     const store = smallStore();
     store.set(bytes('a'), patterned(1, 1), 1, 0, 100);
     store.set(bytes('b'), patterned(1, 1), 2, 0, 200);
@@ -78,7 +78,7 @@ describe('scan', () => {
     expect(cursor).toBe(SCAN_END);
   });
 
-  it('of an empty store, and beyond the end, is over at once', () => {
+  it('of an empty store, or beyond the end, finishes at once', () => {
     expect(scanAll(smallStore(), '', 10)).toEqual([]);
     expect(scan(smallStore(), bytes(''), SCAN_END, 10, 0, () => expect.fail('there is nothing'))).toBe(SCAN_END);
   });

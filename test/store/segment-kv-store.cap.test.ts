@@ -10,7 +10,7 @@ import type { KvStore } from '../../src/store/store.js';
 import { founded, restoreInto } from './kv-store-fixture.js';
 import { bytes, patterned } from './store-fixture.js';
 
-describe('the memory cap', () => {
+describe('the memory limit', () => {
   const CAP = 400_000;
   const capped = (policy: EvictionPolicy): SegmentKvStore => {
     const store = founded();
@@ -34,7 +34,7 @@ describe('the memory cap', () => {
     return reply.type === 'inspect' && reply.found;
   };
 
-  test('with noeviction, a write that does not fit is refused with STORE_FULL, and all else goes on', () => {
+  test('with noeviction, a write that does not fit is refused with STORE_FULL, and other requests succeed', () => {
     const store = capped('noeviction');
     let count = 0;
     while (put(store, `key ${count}`, patterned(1_000, count)) === 'set') count++;
@@ -112,7 +112,7 @@ describe('the memory cap', () => {
     expect(store.takeReadMarks()).toEqual([]);
   });
 
-  test('lowered below what is held, it is reached by upkeep alone, in steps', () => {
+  test('lowered below the used memory, it is reached by maintenance alone, in steps', () => {
     const store = founded();
     for (let i = 0; i < 2_000; i++) put(store, `key ${i}`, patterned(1_000, i));
     store.setMemoryRules({ maxBytes: CAP, policy: 'lru' });

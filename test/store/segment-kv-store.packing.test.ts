@@ -47,14 +47,14 @@ function kindOfStored(): number {
   return segmentStore.partition.found.kind;
 }
 
-test.each(FORMS)('%s that is packed with the open dictionary is stored so', (_name, formOf) => {
+test.each(FORMS)('%s that is compressed with the open dictionary is stored compressed', (_name, formOf) => {
   packer.take(DICTIONARIES, 2);
   store.packsWith(2, new Set([1, 2]));
   store.apply(formOf(packedSet(2)));
   expect(kindOfStored()).toBe(RECORD_PACKED);
 });
 
-test.each(FORMS)('%s that is packed with a closed one is stored as it is, for that may go', (_name, formOf) => {
+test.each(FORMS)('%s that is compressed with a closed dictionary is stored uncompressed, since that may be dropped', (_name, formOf) => {
   packer.take(DICTIONARIES, 2);
   store.packsWith(2, new Set([1, 2]));
   store.apply(formOf(packedSet(1)));
@@ -63,7 +63,7 @@ test.each(FORMS)('%s that is packed with a closed one is stored as it is, for th
 });
 
 test.each(FORMS)(
-  '%s that is packed with a dropped one is refused, whether or not this node still knows it',
+  '%s that is compressed with a dropped dictionary is refused, whether or not this node still has it',
   (_name, formOf) => {
     packer.take(DICTIONARIES, 2);
     store.packsWith(2, new Set([2]));

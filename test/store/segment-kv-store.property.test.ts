@@ -14,7 +14,7 @@ function playAll(steps: readonly Step[], replicas: Replicas): void {
   replicas.compare();
 }
 
-test('whatever is asked, it answers as the Map store does, and replicas and restored stores are equal', () => {
+test('for random requests, it replies like the Map store, and replicas and restored stores are equal', () => {
   fc.assert(
     fc.property(fc.array(step, { minLength: 1, maxLength: 200, size: 'max' }), (steps) =>
       playAll(steps, new Replicas(new MapStore())),
@@ -23,7 +23,7 @@ test('whatever is asked, it answers as the Map store does, and replicas and rest
   );
 });
 
-test('under caps that come and go, replicas and restored stores refuse and evict alike', () => {
+test('under changing memory limits, replicas and restored stores refuse and evict identically', () => {
   fc.assert(
     fc.property(rules, fc.array(cappedStep, { minLength: 1, maxLength: 200, size: 'max' }), (first, steps) =>
       playAll([{ type: 'rules', rules: first }, ...steps], new Replicas()),

@@ -13,7 +13,7 @@ import { CLUSTER, founded, newStore, restoreInto, set } from './kv-store-fixture
 import { bytes, patterned } from './store-fixture.js';
 
 describe('expiry', () => {
-  test('moving the time on to the next expiry gives a later one within a few calls, and nothing is left in the end', () => {
+  test('advancing to the next expiry time yields a later one within a few calls, until the store is empty', () => {
     const store = founded();
     const plain = new MapStore();
     for (const each of [store, plain]) {
@@ -33,7 +33,7 @@ describe('expiry', () => {
     expect(plain.read({ type: 'count' }, 0)).toEqual({ type: 'count', keys: 0 });
   });
 
-  test('a key that is over does not exist, though very many are and their removal takes several calls', () => {
+  test('an expired key does not exist, even if removing all expired keys takes several calls', () => {
     const store = founded();
     for (let i = 0; i < 20_000; i++) set(store, `key ${i}`, bytes('v'), 10);
     store.advanceTime(20);
@@ -75,7 +75,7 @@ describe('cleaning of a small store', () => {
 });
 
 describe('replies', () => {
-  test('belong to the caller: what is written later does not change them', () => {
+  test('belong to the caller: later writes do not change them', () => {
     const store = founded();
     set(store, 'a', bytes('before'));
     const reply = store.read({ type: 'get', key: bytes('a') }, 0);
@@ -83,7 +83,7 @@ describe('replies', () => {
     expect(reply).toMatchObject({ value: bytes('before') });
   });
 
-  test('the page of a scan ends at its bytes, but holds one value however large', () => {
+  test('a scan page ends at its byte limit, but holds at least one value', () => {
     const store = new SegmentKvStore();
     const large = patterned(LIMITS.maxScanPageBytes + 1, 1);
     for (const name of ['a', 'b', 'c']) set(store, name, large);
@@ -95,7 +95,7 @@ describe('replies', () => {
 });
 
 describe('the seed of the hash', () => {
-  test('comes with the founding, once, and is that of the cluster', () => {
+  test('is set once at bootstrap, for the whole cluster', () => {
     const [one, same, other] = [founded(), founded(), founded(CLUSTER.replace('0', 'f'))];
     same.onFounded(CLUSTER.replace('0', 'e'));
     for (const store of [one, same, other]) set(store, 'a', bytes('v'));
@@ -103,7 +103,7 @@ describe('the seed of the hash', () => {
     expect(other.stateHash()).not.toBe(one.stateHash());
   });
 
-  test('comes with a snapshot as well', () => {
+  test('is restored from a snapshot', () => {
     const store = founded();
     set(store, 'a', bytes('v'));
     const restored = newStore();
@@ -124,7 +124,7 @@ describe('memory', () => {
   /** What is idle in the pool is there for the next values (slab-pool.ts). */
   const inUse = (store: SegmentKvStore): number => store.stats().bytes - store.stats().bytesFor.idle;
 
-  test('is given back by a flush, or with the snapshot that holds it', () => {
+  test('is released by a flush, or with the snapshot that holds it', () => {
     const store = filled();
     const before = inUse(store);
     const snapshot = store.snapshot();
@@ -138,7 +138,7 @@ describe('memory', () => {
     expect(inUse(store)).toBeLessThan(before / 2);
   });
 
-  test('is told by what it is for, and the parts make the whole', () => {
+  test('is reported by purpose, and the parts add up to the total', () => {
     const store = filled();
     const snapshot = store.snapshot();
     for (let i = 0; i < 500; i++) store.apply({ type: 'delete', key: bytes(`key ${i}`), condition: ALWAYS });
@@ -150,7 +150,7 @@ describe('memory', () => {
     expect(store.stats().bytesFor.lingering).toBe(0);
   });
 
-  test('of the state that a restore replaces is given back', () => {
+  test('of the state that a restore replaces is released', () => {
     const store = filled();
     const before = inUse(store);
     const snapshot = founded().snapshot();
@@ -159,7 +159,7 @@ describe('memory', () => {
     expect(inUse(store)).toBeLessThan(before / 2);
   });
 
-  test('of a snapshot that turns out to be damaged is given back, and the store has not changed', () => {
+  test('of a snapshot that turns out to be corrupt is released, and the store is unchanged', () => {
     const store = filled();
     const whole = concatBytes([...store.snapshot().pieces()]);
     const other = founded();

@@ -74,7 +74,7 @@ test.each<[string, string, Outcome]>([
   ['an unknown outcome', '-ERR outcome unknown: the answer was lost\r\n', 'unknown'],
   ['a connection that ends', HANGS_UP, 'unknown'],
   ['no answer in time', SILENT, 'unknown'],
-])('%s: the write is sent once, and its outcome told', async (_name, reply, outcome) => {
+])('%s: the write is sent once, and its outcome is reported', async (_name, reply, outcome) => {
   const seen: string[] = [];
   const asker = askerOf(await port(() => reply, seen));
   const timeoutMs = reply === SILENT ? 200 : LONG_TIMEOUT_MS;
@@ -83,7 +83,7 @@ test.each<[string, string, Outcome]>([
   expect(seen).toEqual(['APPEND k b']);
 });
 
-test('where nobody listens nothing is done, and the next node is asked next', async () => {
+test('a refused connection has no effect, and the next request goes to the next node', async () => {
   const gone = await port(() => SILENT);
   await open.pop()?.close();
   const asker = askerOf(gone, await port(() => ':1\r\n'));

@@ -11,7 +11,7 @@ test('other values stand for themselves', () => {
   for (const value of ['', '12', 'a/b c']) expect(contract(expand(value))).toBe(value);
 });
 
-test('a value that was cut, lengthened, changed or mixed up is none that was written', () => {
+test('a value that was truncated, extended, changed or mixed up matches no written value', () => {
   const value = expand(sizedValue('c1.7', 5_000));
   const other = expand(sizedValue('c1.8', 5_000));
   const wrong = [

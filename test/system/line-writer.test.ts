@@ -54,7 +54,7 @@ test('flushSync writes what waits before it returns', async () => {
 });
 
 describe('a reader that hangs', () => {
-  test('costs lines beyond the bound, and the next line that gets through is preceded by their number', async () => {
+  test('drops lines beyond the limit, and the next written line is preceded by their count', async () => {
     const { readEnd, writeEnd } = pipe();
     const writer = new LineWriter(writeEnd, 64 * 1024);
     const line = `${'x'.repeat(1023)}\n`;
@@ -80,7 +80,7 @@ describe('a reader that hangs', () => {
     expect(survived).toBeGreaterThanOrEqual(64);
   });
 
-  test('does not hold up flush beyond its time, nor flushSync for ever', async () => {
+  test('does not block flush beyond its timeout, nor flushSync forever', async () => {
     const { writeEnd } = pipe();
     const writer = new LineWriter(writeEnd);
     for (let i = 0; i < 1000; i++) writer.write(`${'x'.repeat(1023)}\n`);
@@ -111,7 +111,7 @@ describe('a reader that hangs', () => {
 
 // Only Linux has a file that is always full.
 describe('a disk that is full', NEEDS_DEV_FULL, () => {
-  test('costs lines but stops neither the writer nor flushSync', async () => {
+  test('drops lines but stops neither the writer nor flushSync', async () => {
     const writer = new LineWriter(opened('/dev/full', 'w'));
     writer.write('a\n');
     await expect(writer.flush(LONG_TIMEOUT_MS)).resolves.toBeUndefined();
@@ -121,7 +121,7 @@ describe('a disk that is full', NEEDS_DEV_FULL, () => {
     await expect(writer.flush(LONG_TIMEOUT_MS)).resolves.toBeUndefined();
   });
 
-  test('is made up for, once there is room, by the number of lines that it cost', async () => {
+  test('is followed, once there is space, by the count of dropped lines', async () => {
     const path = join(folder, 'target');
     const fd = opened('/dev/full', 'w');
     const writer = new LineWriter(fd);

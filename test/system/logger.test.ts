@@ -76,7 +76,7 @@ test('auto is JSON where there is no terminal', async () => {
 });
 
 describe('what must not be logged', () => {
-  test('is left out by its name', async () => {
+  test('is omitted by its name', async () => {
     const text = await written({ fields: { token: 'sesame' } }, (logger) =>
       logger.child('kv', { password: 'sesame' }).info({ value: 'sesame' }, 'set'),
     );
@@ -84,7 +84,7 @@ describe('what must not be logged', () => {
     expect(parsed(text)).toMatchObject([{ value: '[redacted]', token: '[redacted]', password: '[redacted]' }]);
   });
 
-  test('is left out by its type, should a caller get around the compiler', () => {
+  test('is omitted by its type, if a caller bypasses the compiler', () => {
     const smuggled = JSON.parse('{"bytes":{"0":104,"1":105},"list":["hi"],"none":null}') as LogFields;
     expect(presentableFields({ ...smuggled, ok: true })).toEqual({
       bytes: '[object]',
@@ -94,7 +94,7 @@ describe('what must not be logged', () => {
     });
   });
 
-  test('is left out beyond a length', () => {
+  test('is truncated beyond a length', () => {
     const { path } = presentableFields({ path: 'x'.repeat(100_000) });
     expect(String(path)).toMatch(/^x{4096}\.\.\. \(100000 characters\)$/);
   });

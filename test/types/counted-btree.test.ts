@@ -29,7 +29,7 @@ const someStep = fc.oneof(
   { weight: 2, arbitrary: fc.record({ type: fc.constant('remove' as const), at: fc.nat(), count: fc.nat(12) }) },
 );
 
-test('places are those of a plain list, whatever is inserted and removed', () => {
+test('positions are those of a plain list, after any inserts and removals', () => {
   const options = { isSorted: false, pageBytes: 40 };
   fc.assert(
     fc.property(fc.array(someStep, { maxLength: 150, size: 'max' }), (steps) => {
@@ -63,7 +63,7 @@ test('places are those of a plain list, whatever is inserted and removed', () =>
   );
 });
 
-test('sorted elements are found by themselves', () => {
+test('sorted elements are found by value', () => {
   const options = { isSorted: true, pageBytes: 40 };
   fc.assert(
     fc.property(fc.array(fc.tuple(fc.boolean(), fc.string({ maxLength: 6 })), { maxLength: 200 }), (steps) => {
@@ -116,7 +116,7 @@ test('with a hundred thousand elements a change reads and writes a few pages, an
   expect(fields.reads).toBeLessThan(pages / 40);
 });
 
-test('sorted elements are found in a high order that loses stretches anywhere, and at its beginning', () => {
+test('sorted elements are found in a deep tree that loses ranges anywhere, including at its start', () => {
   const options = { isSorted: true, keyBytes: 4, pageBytes: 40 };
   const [fields, prng] = [new PlainFields(), new Prng(1)];
   const plain: string[] = [];

@@ -41,7 +41,7 @@ const someStep = fc.oneof(
   fc.record({ type: fc.constant('cut' as const), from: fc.nat(40), count: fc.nat(5) }),
 );
 
-test('whatever is done, members are in the order of their scores, and have these', () => {
+test('after random operations, members have their scores and are in score order', () => {
   fc.assert(
     fc.property(fc.array(someStep, { maxLength: 120 }), someScore, (steps, limit) => {
       const fields = new PlainFields();

@@ -45,7 +45,7 @@ test.each([
   expect(adviceFor(typed.split(' '), NAMES)).toBe(`did you mean "dcache ${meant}"?`);
 });
 
-test('by letters nothing is guessed that destroys', () => {
+test('no destructive command is suggested by spelling alone', () => {
   for (const typed of [
     'kv dle',
     'kv dels',
@@ -61,12 +61,12 @@ test('by letters nothing is guessed that destroys', () => {
   }
 });
 
-test('who wants to stop something is told how', () => {
+test('a command for stopping gets instructions', () => {
   for (const typed of ['stop', 'node stop', 'cluster stop'])
     expect(adviceFor(typed.split(' '), NAMES)).toContain('Ctrl-C');
 });
 
-test('what means nothing gets the list', () => {
+test('an unrecognisable command gets the list of commands', () => {
   expect(adviceFor(['kv', 'frobnicate'], NAMES)).toMatch(/^available: kv append, .*kv ttl$/);
   expect(adviceFor(['frobnicate'], NAMES)).toContain('dcache --help');
 });

@@ -11,14 +11,14 @@ test('a node of the default layout is started again with what all were started w
   expect(down && startCommandOf(down, report)).toBe('dcache node start --id n2 --mode ecc --nodes 3 --k 2 --m 1');
 });
 
-test('what a node has said itself is shown as it is', () => {
+test('a command that a node has reported itself is shown unchanged', () => {
   const startCommand = "/opt/dcache node start --id n2 --data-dir '/srv/my data'";
   const report = clusterOf(newMap(2, 1), { 2: { ...DOWN, startCommand } });
   const [, down] = report.nodes;
   expect(down && startCommandOf(down, report)).toBe(startCommand);
 });
 
-test('one that joins is started like those that are there, with files and a folder of its own', () => {
+test('a joining node is started like the existing ones, with its own files and directory', () => {
   const startCommand =
     'dcache node start --id n1 --mode ecc --nodes 3 --k 2 --m 1 --data-dir /d/ecc/n1 --max-memory 2gb --tls-cert /tls/n1.pem --tls-key /tls/n1-key.pem';
   const report = clusterOf(newMap(2, 1), { 1: { startCommand } });
@@ -27,7 +27,7 @@ test('one that joins is started like those that are there, with files and a fold
   );
 });
 
-test('where nodes have addresses of their own, HOST stands for that of the machine that is to come', () => {
+test('if nodes have their own addresses, HOST stands for that of the new machine', () => {
   const own = '--listen 10.0.0.1:7101 --control-listen 10.0.0.1:7201 --data-dir /srv/n1 --advertise-host 10.0.0.1';
   const startCommand = `dcache node start --id n1 --peers n1=10.0.0.1:7201,n2=10.0.0.2:7201 ${own}`;
   const report = clusterOf(undefined, { 1: { startCommand, clientAddress: '10.0.0.1:7101' } });
@@ -41,14 +41,14 @@ test('where nodes have addresses of their own, HOST stands for that of the machi
   );
 });
 
-test('one that joins finds the others, and has their code, though the first of them was removed', () => {
+test('a joining node gets the peers and the code of the others, although the first was removed', () => {
   const { nodes } = clusterOf(newMap(2, 1));
   const rest = { nodes: nodes.slice(1) };
   expect(joinCommand('n1', rest)).toBe('dcache node start --id n1 --mode ecc --nodes 3 --k 2 --m 1');
   expect(joinCommand('n4', { nodes: nodes.slice(0, 2) })).toContain('--nodes 3 --k 2 --m 1');
 });
 
-test('of one with addresses of its own it can only be said that they are needed', () => {
+test('for a node with its own addresses, the hint only says that they are needed', () => {
   const report = clusterOf(undefined, { 3: { clientAddress: '10.0.0.3:7101' } });
   const [, , third] = report.nodes;
   expect(third && startCommandOf(third, report)).toBe('dcache node start --id n3 ... (as it was started before)');

@@ -97,8 +97,8 @@ describe('the order of a rolling restart', () => {
   });
 });
 
-describe('a node can be done without', () => {
-  test('when all have what they should', () => {
+describe('a node can be restarted', () => {
+  test('when all nodes are in sync', () => {
     expect(absenceProblem(report(MAP), 'n2')).toBeUndefined();
     expect(absenceProblem(report(undefined), 'n2')).toBeUndefined();
   });
@@ -113,20 +113,20 @@ describe('a node can be done without', () => {
     expect(absenceProblem(report(LEFT, { 3: { up: false, ecc: undefined } }), 'n3')).toBeUndefined();
   });
 
-  test('not yet while another one comes back', () => {
+  test('not while another node is resyncing', () => {
     const problem = { reason: 'n3 is not in sync yet', isFinal: false };
     expect(absenceProblem(report(LEFT), 'n2')).toEqual(problem);
     expect(absenceProblem(report(undefined, { 3: { role: 'learner' } }), 'n2')).toEqual(problem);
   });
 
-  test('never without a spare', () => {
+  test('never without redundancy', () => {
     const lone = { ...report(undefined), needed: 3 };
     expect(absenceProblem(lone, 'n2')?.isFinal).toBe(true);
     expect(absenceProblem(lone, 'n2')?.reason).toContain('no further node may fail');
   });
 });
 
-test('a node that is too late for one report does not end a rolling restart', async () => {
+test('a node that misses one report does not end a rolling restart', async () => {
   // n3 seems to be down, answers, then n2 has been restarted.
   const restarted = report(undefined, { 2: { pid: 77, uptimeMs: 0, ecc: undefined, supervised: false } });
   const before = report(undefined, { 2: { ecc: undefined, supervised: false } });
@@ -138,7 +138,7 @@ test('a node that is too late for one report does not end a rolling restart', as
   expect(lastMessage.map(({ event }) => event)).toEqual(['waiting', 'restart-it-now', 'left', 'returning', 'back']);
 });
 
-test('the way back is the groups that the new process life is in sync in, or the log that it has applied', () => {
+test('progress is the groups in which the new incarnation is in sync, or the log that it has applied', () => {
   const back = report(LEFT);
   expect(rejoinProgress(back, node(3), 0)).toEqual({ done: 3, total: 4 });
   expect(

@@ -59,7 +59,7 @@ test.each<[string, ClusterView, EccReport | undefined]>([
   expect(sentence(seen, ecc && CODE, ecc)).toBe(said);
 });
 
-test('a node that the others do not let take part says why, and does not ask for more of them', () => {
+test('a node that its peers reject reports why, and does not ask for more nodes', () => {
   const said: string[] = [];
   const narrator = new StatusAnnouncer((line) => said.push(line));
   const alone = view({ role: 'follower', up: 1, leader: 0, missing: ['n2', 'n3', 'n4', 'n5'] });

@@ -6,7 +6,7 @@ import { sharedEnvironment, SupervisedNode, type Supervision } from '../../../sr
 import { NEEDS_LINUX } from '../../support/requirements.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
-test('what is meant for one node, as in the Docker image, does not reach all of them', () => {
+test('the variables of a single node, as in the Docker image, are not passed to all', () => {
   const image = {
     DCACHE_LISTEN: '0.0.0.0:7101',
     DCACHE_CONTROL_LISTEN: '0.0.0.0:7201',

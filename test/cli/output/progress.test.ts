@@ -9,7 +9,7 @@ afterEach(() => {
   vi.restoreAllMocks();
 });
 
-test('neither hides the cursor nor changes how lines are wrapped, which nobody would undo', async () => {
+test('neither hides the cursor nor changes line wrapping, which a kill would leave behind', async () => {
   const shown: string[] = [];
   process.stderr.isTTY = true;
   vi.spyOn(process.stderr, 'write').mockImplementation((text) => shown.push(String(text)) > 0);
@@ -25,7 +25,7 @@ test('neither hides the cursor nor changes how lines are wrapped, which nobody w
   expect(before).not.toMatch(/\x1b\[\?(25|7)l/);
 });
 
-test('the bar gives way to the words behind it, which are cut only where they alone are too long', () => {
+test('the bar shrinks for its text, which is truncated only if it alone is too long', () => {
   const line = (note: string): string => progressLine(undefined, { progress: 0.5, maxWidth: 80 }, { name: 'n1', note });
   expect(line('short')).toBe(`n1 ${'='.repeat(20)}${'-'.repeat(20)} 50% | short`);
   expect(line('a'.repeat(40))).toBe(`n1 ${'='.repeat(10)}${'-'.repeat(10)} 50% | ${'a'.repeat(40)}`);

@@ -181,7 +181,7 @@ test.each<[what: string, name: string, content: string, message: string]>([
     'add a 0 0 1\r\nb\r\nadd b 0 0 10\r\nche',
     'a.txt, line 3: the value of b is truncated',
   ],
-])('%s is refused with a way out', async (_, name, content, message) => {
+])('%s is refused with a remedy', async (_, name, content, message) => {
   await expect(loaded(name, content)).rejects.toMatchObject({
     code: 'INVALID_ARGUMENT',
     message: expect.stringContaining(message) as string,
@@ -198,7 +198,7 @@ test.each([
   expect((await read(`key,value,ttl\na,1,${text}\n`)).records).toMatchObject([{ ttlMs }]);
 });
 
-test('the ttl of a number of seconds may have a part of one', async () => {
+test('a TTL in seconds may have a fraction', async () => {
   expect((await read('key,value,ttlSeconds\na,1,1.5\nb,1,-1\n')).records).toMatchObject([
     { ttlMs: 1500 },
     { ttlMs: undefined },

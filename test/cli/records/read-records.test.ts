@@ -49,7 +49,7 @@ test('sets and lists are lists, and sorted sets are objects with scores', async 
   await expect(read('{"key": "z", "zset": {"a": "x"}}')).rejects.toThrow(/zset.a is "x"; a score must be a number/);
 });
 
-test('a hash is an object, with base64 where anything in it is no text', async () => {
+test('a hash is an object, in base64 if anything in it is binary', async () => {
   const field = (name: string, value: string) => ({ name: Buffer.from(name), value: Buffer.from(value, 'latin1') });
   const base = { value: Buffer.of(), version: 1, ttlMs: null };
   const items = [
@@ -106,12 +106,12 @@ test.each([
   expect(await shown(Buffer.from(text, 'latin1'), undefined, 'windows-1252')).toEqual(MENU);
 });
 
-test('signs that Windows-1252 has and Latin-1 has not are read too', async () => {
+test('characters that Windows-1252 has and Latin-1 lacks are read too', async () => {
   const table = Buffer.concat([Buffer.from('key,value\nprice,'), Buffer.of(0x80), Buffer.from('5\n')]);
   expect(await shown(table, 'csv', 'windows-1252')).toEqual(['price=€5']);
 });
 
-test('what is not UTF-8 is refused with its line, and what stands before it is read', async () => {
+test('invalid UTF-8 is refused with its line, and the lines before it are read', async () => {
   const before: string[] = [];
   const stream = Readable.from([Buffer.from('key,value\r\nfruit,cherry\r\ndessert,crème\r\n', 'latin1')]);
   const reading = async (): Promise<void> => {
@@ -135,7 +135,7 @@ test.each([
 });
 
 test.each(['ttl', 'expires', 'Expires At', 'EX', 'max-age', 'expiry_ms', 'Lifetime'])(
-  'a column %s that does not say how long is refused, and no key loses its TTL by it',
+  'a column %s without a unit is refused, so that no key loses its TTL',
   async (name) => {
     await expect(read(`key,value,${name}\na,1,60\n`)).rejects.toThrow('a TTL is ttlMs (milliseconds)');
     await expect(read(JSON.stringify({ key: 'a', value: '1', [name]: 60 }))).rejects.toThrow('a TTL is ttlMs');
@@ -146,7 +146,7 @@ test.each(['60000', '60000.0', '6.0E+04'])('a ttlMs of %s is a minute', async (t
   expect((await read(`key,value,ttlMs\na,1,${text}\n`)).records[0]?.ttlMs).toBe(60_000);
 });
 
-test.each(['', 'key,value\n', '[]'])('that %j has no keys is told', async (text) => {
+test.each(['', 'key,value\n', '[]'])('%j is reported as having no keys', async (text) => {
   expect(await read(text)).toEqual({ records: [], notes: [expect.stringMatching(/is empty|has no keys/)] });
 });
 
@@ -170,7 +170,7 @@ test('lines of redis-dump are read, and what dcache does not hold is counted', a
   ]);
 });
 
-test('the JSON of rdb-tools is read, and that it has no times to live is told', async () => {
+test('the JSON of rdb-tools is read, with a note that it has no TTLs', async () => {
   const { records, notes } = await read('[{\r\n"fruit":"cherry",\r\n"cart":{"apple":"2"}}]');
   expect(records).toEqual([{ key: Buffer.from('fruit'), value: Buffer.from('cherry'), ttlMs: undefined }]);
   expect(notes).toEqual([
@@ -186,7 +186,7 @@ test.each([
   ['SET fruit "cherry"\n', 'a list of Redis commands'],
   ['fruit\ndessert\nuser:1\n', 'perhaps of keys as `redis-cli --scan` writes them'],
   ['<!DOCTYPE html><html>', 'a web page'],
-])('%j is called by its name', async (text, name) => {
+])('the format of %j is named', async (text, name) => {
   for (const format of [undefined, 'csv', 'jsonl'] as const) {
     await expect(read(Buffer.from(text, 'latin1'), format)).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',

@@ -7,7 +7,7 @@ import { clusterOf, DOWN } from '../some-reports.js';
 const MAP = reportMap(newMap(3, 2), 7);
 const LOSS = { epoch: 1, over: ['n1', 'n3'], silent: ['n4'], survivors: ['n2', 'n5'], missing: [], copies: [] };
 
-test('says of each group who is gone and what becomes of its partitions, and what that is of the whole', () => {
+test("lists each group's missing nodes, the effect on its partitions, and the share of all data", () => {
   const text = describeLoss(
     [
       { ...LOSS, group: 0, fates: ['decoded', 'kept', 'decoded'] },
@@ -25,12 +25,12 @@ test('says of each group who is gone and what becomes of its partitions, and wha
   expect(text).toContain('If n4 came back first, less data would be lost');
 });
 
-test('says nothing of who is silent when nobody is', () => {
+test('omits silent nodes if there are none', () => {
   const text = describeLoss([{ ...LOSS, silent: [], group: 0, fates: ['decoded', 'kept', 'decoded'] }], MAP);
   expect(text).not.toContain('came back first');
 });
 
-test('says of each node that has to be there first how it gets there: started, replaced, or let in again', () => {
+test('explains for each required node whether to start, replace or readmit it', () => {
   const report = clusterOf(newMap(2, 1), { 3: { ...DOWN, startCommand: 'dcache node start --id n3 --data-dir /d' } });
   expect(describeNeededNodes(['n3'], report).split('\n')).toEqual([
     'partitions restart empty on n3, so a node with that id must be up first:',
@@ -42,7 +42,7 @@ test('says of each node that has to be there first how it gets there: started, r
   expect(describeNeededNodes(['n3'], removed)).toContain('readmit a node named n3 (dcache cluster add n3)');
 });
 
-test('while nothing is lost for good, says what brings back those who are away', () => {
+test('explains how to bring back the missing nodes while nothing is permanently lost', () => {
   expect(whatElse(clusterOf(newMap(2, 1)))).toEqual([]);
   const away = clusterOf(newMap(2, 1), { 3: DOWN });
   expect(whatElse(away).join('\n')).toMatch(

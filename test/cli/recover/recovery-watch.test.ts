@@ -13,14 +13,14 @@ const START = 'dcache node start --id n3 --mode ecc --nodes 3 --k 2 --m 1';
 const names = (events: readonly RecoveryEvent[]): string[] =>
   events.map((event) => (event.event === 'progress' ? `${event.node} ${event.stage}` : event.event));
 
-describe('the watch over a recovery', () => {
-  test('is over at the first look at a cluster that is whole', () => {
+describe('watching a recovery', () => {
+  test('ends at the first poll of a healthy cluster', () => {
     const watch = new RecoveryWatch([]);
     expect(watch.observe(clusterOf(MAP), 0)).toEqual([]);
     expect([watch.verdict, watch.isOver(0), watch.missing]).toEqual(['whole', true, []]);
   });
 
-  test('says what starts a node that is down, follows it, and says when it is back', () => {
+  test('prints the start command of a node that is down, follows it, and reports its return', () => {
     const watch = new RecoveryWatch([]);
     expect(watch.observe(clusterOf(OUT, { 3: DOWN }), 0)).toEqual([
       expect.objectContaining({ event: 'progress', node: 'n3', stage: 'down' }),
@@ -38,14 +38,14 @@ describe('the watch over a recovery', () => {
     expect(watch.verdict).toBe('whole');
   });
 
-  test('does not take a node that was up for down at once', () => {
+  test('does not immediately treat a node that was up as down', () => {
     const watch = new RecoveryWatch([]);
     watch.observe(clusterOf(MAP), 0);
     const seen = [100, 2_000, 3_100, 4_000].map((nowMs) => names(watch.observe(clusterOf(MAP, { 3: DOWN }), nowMs)));
     expect(seen).toEqual([['n3 down'], [], ['start-it-now'], []]);
   });
 
-  test('looks only at the nodes that it was asked for', () => {
+  test('watches only the given nodes', () => {
     const watch = new RecoveryWatch(['n2']);
     expect(watch.observe(clusterOf(OUT, { 3: DOWN }), 0)).toEqual([]);
     expect([watch.verdict, watch.isOver(0)]).toEqual(['whole', true]);
@@ -54,7 +54,7 @@ describe('the watch over a recovery', () => {
     );
   });
 
-  test('goes on while nobody answers, and says so once', () => {
+  test('continues while no node responds, and reports that once', () => {
     const watch = new RecoveryWatch([]);
     watch.observe(clusterOf(OUT), 0);
     expect(watch.observe(undefined, 250)).toEqual([{ event: 'unreachable' }]);
@@ -97,7 +97,7 @@ describe('in raft mode', () => {
     expect(watch.verdict).toBe('whole');
   });
 
-  test('a follower of a busy cluster, a little behind, has everything', () => {
+  test('a slightly lagging follower of a busy cluster counts as caught up', () => {
     const watch = new RecoveryWatch([]);
     expect(watch.observe(clusterOf(undefined, { 1: { commit: 500 } }), 0)).toEqual([]);
     expect(watch.verdict).toBe('whole');

@@ -41,11 +41,11 @@ test.each([
   expect(() => parseRedisAddress(text)).not.toThrow(/cret/);
 });
 
-test('files are told from addresses', () => {
+test('files are distinguished from addresses', () => {
   expect(['redis://cache', 'HTTP://cache/x'].filter((text) => !isUrl(text))).toEqual([]);
   expect(['-', 'fruit.csv', './redis:/x', 'C:\\fruit.csv', 'cache:6379'].filter(isUrl)).toEqual([]);
 });
 
-test('a host of IPv6 is named in brackets', () => {
+test('an IPv6 host is shown in brackets', () => {
   expect(nameOf({ host: '::1', port: 1 })).toBe('[::1]:1');
 });

@@ -40,7 +40,7 @@ async function load({ port }: Pick<FakeRedis, 'port'>, timeoutMs = 5_000): Promi
 const textsOf = ({ records }: Loaded): Record<string, string> =>
   Object.fromEntries(records.map(({ key, value }) => [key.toString('latin1'), value.toString('latin1')]));
 
-test('strings come as they are, whatever their length, and the connection is closed behind them', async () => {
+test('strings of any length arrive unchanged, and the connection is closed afterwards', async () => {
   const large = Buffer.from(Array.from({ length: 5_000 }, (_, i) => i % 256));
   const redis = await redisWith({
     text: { value: 'a' },
@@ -57,7 +57,7 @@ test('strings come as they are, whatever their length, and the connection is clo
   await until('nobody is connected', () => redis.connections === 0);
 });
 
-test('times to live are what is left, within what dcache takes', async () => {
+test("TTLs are the remaining times, within dcache's limit", async () => {
   const startedAtMs = performance.now();
   const { records } = await load(
     await redisWith({ a: { value: 'v', ttlMs: 60_000 }, b: { value: 'v', ttlMs: 1e15 }, c: { value: 'v' } }),
@@ -121,7 +121,7 @@ test('a value over the limit is never asked for', async () => {
   expect(source.leftOut.lines()).toContain('  large: the value has 70000000 bytes, at most 67108864 are allowed');
 });
 
-test('keys that end or change between two questions are no errors', async () => {
+test('keys that expire or change between two commands cause no errors', async () => {
   const redis = await redisWith({
     ends: { value: 'v' },
     endsLater: {},
@@ -164,13 +164,13 @@ test.each([
   ['hang up', 'UNREACHABLE', /the connection to .* was closed/],
   ['silence', 'UNREACHABLE', /stopped responding; raise --timeout/],
   ['HTTP/1.1 400 Bad Request\r\n', 'INVALID_ARGUMENT', /does not speak the Redis protocol/],
-])('%j in the middle ends the work and says why', async (answer, code, expected) => {
+])('%j in the middle stops the import with the reason', async (answer, code, expected) => {
   const redis = await redisWith({ a: { value: 'v' } });
   redis.answer = (name) => (name === 'GETRANGE' ? answer : undefined);
   await expect(load(redis, 300)).rejects.toMatchObject({ code, message: expect.stringMatching(expected) as string });
 });
 
-test('nobody at the port is told', async () => {
+test('a closed port is reported', async () => {
   const redis = await FakeRedis.open();
   const { port } = redis;
   await redis.close();
@@ -197,7 +197,7 @@ test('all primaries of a cluster are read', async () => {
   expect(loaded.source.leftOut.lines()).toHaveLength(1);
 });
 
-test('slots that move meanwhile are told: keys may have been missed', async () => {
+test('slots that move meanwhile are reported, because keys may have been missed', async () => {
   const [first] = await clusterOfTwo();
   const settled = first.answer;
   let asked = 0;

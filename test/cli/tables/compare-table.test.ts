@@ -58,7 +58,7 @@ function ratioRow(first: ComparedSystem, other: ComparedSystem): string[] {
 describe('a comparison', () => {
   const first = compared('ours', 2, [100, 110, 120, 130, 140], 200);
 
-  it('tells the ratio of what is apart, and that rounds overlap where they do', () => {
+  it('shows the ratio of distinct results, and marks overlapping rounds', () => {
     expect(ratioRow(first, compared('theirs', 2, [200, 220, 240, 260, 280], 400))).toEqual([
       'theirs',
       '0.50',
@@ -75,7 +75,7 @@ describe('a comparison', () => {
     expect(ratioRow(first, compared('fewer', 1, [1, 2, 3, 4, 5], 100)).at(-1)).toBe('tolerates 1');
   });
 
-  it('is between systems that there are, two at least', () => {
+  it('needs at least two known systems', () => {
     expect(parseSystems('etcd, ecc')).toEqual(['ecc', 'etcd']);
     expect(() => parseSystems('ecc,hazelcast')).toThrow(
       /--only has the unknown system "hazelcast"; use a comma-separated list of ecc, raft, redis/,

@@ -81,7 +81,7 @@ test.each<[string, ClusterReport]>([
   expect(summary(state)).toBe(sentence);
 });
 
-test('the table has a row for every node, dashes for what a node that is down does not tell', () => {
+test('the table has a row for every node, with dashes for a node that is down', () => {
   const lines = statusTable(
     report({ ...leader, residentBytes: 64 * 2 ** 20 }, { ...down('n2'), clientAddress: '' }),
   ).split('\n');
@@ -158,7 +158,7 @@ test('a terminal of 80 columns gets whole lines with what matters most', () => {
   expect(statusTable(report(leader))).toContain('control');
 });
 
-test('what compression saves is told where there is any', () => {
+test('the savings of compression are shown if there are any', () => {
   const packed = { packedRawBytes: 300 * 2 ** 20, packedStoredBytes: 100 * 2 ** 20, packingMs: 2_000 };
   const cluster = report(node('n1', packed), node('n2', packed), node('n3'));
   expect(statusTable(cluster)).toContain(

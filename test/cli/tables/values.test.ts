@@ -15,7 +15,7 @@ test.each([
   expect(presentValue(Buffer.from(text))).toEqual(shown);
 });
 
-test('bytes that are no text are shown in base64, and not guessed at', () => {
+test('binary values are shown in base64', () => {
   expect(presentValue(Uint8Array.of(0xff, 0xfe))).toEqual({ valueBase64: '//4=' });
 });
 
@@ -79,6 +79,6 @@ test('endpoints are separated by commas, with or without spaces', () => {
   expect(splitEndpoints('')).toEqual([]);
 });
 
-test('a time to live of minutes and more is said in these as well', () => {
+test('a TTL of minutes or more is also shown in those units', () => {
   expect([null, 5_000, 3_599_163].map(readableTtl)).toEqual(['for ever', '5000 ms', '3599163 ms (59 min)']);
 });

@@ -22,7 +22,7 @@ test('users are shown with prefixes as people type them', () => {
   expect(describePermissions(shop)).toBe('shop may read and write keys that begin with cart: or base64:/w==');
 });
 
-test('it is told when clients that name no user are refused from then on, or nobody is any more', () => {
+test('a note says when anonymous clients start or stop being refused', () => {
   const refused = expect.stringContaining('are rejected from now on') as string;
   expect(anonymousAccessNote([], [ANN])).toEqual(refused);
   expect(anonymousAccessNote([ANN, DEFAULT], [ANN])).toEqual(refused);
@@ -31,7 +31,7 @@ test('it is told when clients that name no user are refused from then on, or nob
   expect(anonymousAccessNote([ANN], [])).toContain('authentication is disabled');
 });
 
-test('a change is foreseen, and refused as the cluster would refuse it', () => {
+test('a change is checked in advance, and refused as the cluster would refuse it', () => {
   expect(previewUserChange([ANN], { name: 'ann' }, 'add')).toEqual([{ ...ANN, passwords: 2 }]);
   expect(previewUserChange([ANN], { name: 'default', role: 'admin' }, 'none')).toEqual([ANN, DEFAULT]);
   expect(() => previewUserChange([], { name: 'bob', role: 'write' }, 'replace')).toThrow(

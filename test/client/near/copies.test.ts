@@ -16,7 +16,7 @@ const factsOf = (lease: Lease, tag: number, version = 1): CopyFacts => ({
   tag,
 });
 
-test('what is found is what came last, of exactly those that are held, within the size', () => {
+test('a lookup returns the latest copy of exactly the held keys, within the size limit', () => {
   const step = fc.tuple(fc.constantFrom('add', 'add', 'remove', 'find'), fc.nat(150));
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 200 }), fc.array(step, { size: 'large' }), (room, steps) => {
@@ -37,7 +37,7 @@ test('what is found is what came last, of exactly those that are held, within th
   );
 });
 
-test('what is read stays while others come and go, and the node is told of these', () => {
+test('copies that are read survive eviction, and the node is notified of the evicted ones', () => {
   const [copies, lease] = [new Copies(10 * COPY_BYTES), newLease()];
   for (let tag = 0; tag < 100; tag++) {
     copies.add(factsOf(lease, tag));

@@ -94,7 +94,7 @@ test('a change waits for the holder of its key, and no other does', () => {
   expect([isNear('a'), mayAnswer('a'), isNear('b')]).toEqual([false, true, true]);
 });
 
-test('keys that were in one step with a recalled one wait with it, and so on', () => {
+test('keys that were in one transaction with an invalidated one wait with it, transitively', () => {
   read('a');
   change('a');
   expect([mayAnswer('a', 'b'), mayAnswer('b', 'c'), mayAnswer('c')]).toEqual([false, false, false]);
@@ -102,7 +102,7 @@ test('keys that were in one step with a recalled one wait with it, and so on', (
   expect(mayAnswer('c')).toBe(true);
 });
 
-test('who says nothing is waited for once, with room for drift, and then promised nothing for a while', async () => {
+test('a silent holder is awaited once, allowing for drift, and then gets no promises for a while', async () => {
   read('a', 'b');
   change('a');
   await scheduler.advance(329);
@@ -118,7 +118,7 @@ test('who says nothing is waited for once, with room for drift, and then promise
   expect(isNear('a')).toBe(true);
 });
 
-test('a promise counts from the question, and ends before the lease and with the value', async () => {
+test('a promise counts from the request, and ends before the lease and with the value', async () => {
   leaseMs = 111;
   ask('a');
   await scheduler.advance(99);
@@ -132,7 +132,7 @@ test('a promise counts from the question, and ends before the lease and with the
   expect([isNear('a'), isNear('b')]).toEqual([true, false]);
 });
 
-test('after a long rest a renewal makes those copies good again that have not changed', async () => {
+test('after a long idle period a renewal revalidates the unchanged copies', async () => {
   read('a', 'b');
   await scheduler.advance(60_000);
   change('a');
@@ -142,7 +142,7 @@ test('after a long rest a renewal makes those copies good again that have not ch
   expect([isNear('a'), isNear('b')]).toEqual([false, true]);
 });
 
-test('a link that breaks frees nothing before its time, a goodbye does', () => {
+test('a broken link releases no promise early, but a goodbye does', () => {
   read('a');
   session.onClosed();
   change('a');
@@ -152,7 +152,7 @@ test('a link that breaks frees nothing before its time, a goodbye does', () => {
   expect([mayAnswer('a'), holds.isEmpty, rules.pairsLeft, copies.bytes]).toEqual([true, true, 10, 0]);
 });
 
-test('what was not read makes room, and is not kept again while the node is told to forget it', () => {
+test('unread copies are evicted, and not cached again until the node has forgotten them', () => {
   read('a', 'b');
   isNear('a');
   read('c');
@@ -163,7 +163,7 @@ test('what was not read makes room, and is not kept again while the node is told
   expect(rules.pairsLeft).toBe(8);
 });
 
-test('held keys count as read; a full table promises nothing, and takes back what those hold who rest', async () => {
+test('held keys count as read, and a full table promises nothing and revokes the keys of idle holders', async () => {
   rules.pairsLeft = 1;
   read('a', 'b');
   const touched: number[] = [];
@@ -194,7 +194,7 @@ describe('a read of a key that is changing', () => {
     talk();
   });
 
-  test('is answered and kept when that is over, and holds up no other', () => {
+  test('is answered and cached after the change, and delays no other read', () => {
     read('c');
     expect([answers, isNear('c')]).toEqual([[], true]);
     settle('b');
@@ -203,7 +203,7 @@ describe('a read of a key that is changing', () => {
     expect(mayAnswer('b')).toBe(false);
   });
 
-  test('is given up in time, and its promise counts from when it was asked for', async () => {
+  test('times out, and its promise counts from its request', async () => {
     await scheduler.advance(301);
     holding.giveUp(scheduler.nowMs() - 200);
     settle('a');

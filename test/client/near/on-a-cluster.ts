@@ -55,7 +55,7 @@ export function testNearCache(cluster: () => ProcessCluster, mode: Mode): void {
     expect(() => connect({ nearCache: 'much' })).toThrow('a size like');
   });
 
-  test('many who read a key that keeps changing see nothing older than what was answered, each in bytes of its own', async () => {
+  test('concurrent readers of a changing key see nothing older than an acknowledged write, each in its own buffer', async () => {
     const [reader, writer] = [connect({ nearCache: '1mb', codec: bufferCodec }), connect()];
     let answered = await writer.increment('busy');
     await near(reader, () => reader.get('busy'));
@@ -74,7 +74,7 @@ export function testNearCache(cluster: () => ProcessCluster, mode: Mode): void {
     expect(Number(await reader.get('busy'))).toBe(200);
   });
 
-  test('a loop of reads gives the event loop its turns', async () => {
+  test('a loop of reads yields to the event loop', async () => {
     const client = connect({ nearCache: '1mb' });
     await near(client, () => client.get('hot'));
     const turn = { hasCome: false };

@@ -32,7 +32,7 @@ describe('dictionaries', () => {
     });
   });
 
-  test('do not go while values are packed with them', () => {
+  test('are not dropped while values are compressed with them', () => {
     const used = after(open(1));
     expect(applyDictionaryCommand(used, { type: 'drop-dictionary', number: 1 })).toBe(used);
   });
@@ -43,7 +43,7 @@ describe('dictionaries', () => {
   });
 });
 
-describe('an old dictionary goes (I21)', () => {
+describe('an old dictionary is dropped (I21)', () => {
   const TWO = after(open(1), open(2));
   const MAP = newMap(2, 1);
   const SINCE = 40;
@@ -59,23 +59,23 @@ describe('an old dictionary goes (I21)', () => {
     return planDictionaryDrop(dictionaries, map, observe(map, 3, nodes, changed), SINCE)?.number;
   };
 
-  test('when no node leads anything that is packed with it', () => {
+  test('when no primary has a value that is compressed with it', () => {
     expect(dropped({})).toBe(1);
     expect(dropped({ 2: { packedFrom: 1 } })).toBeUndefined();
     expect(dropped({ 3: { packedFrom: 0 } })).toBeUndefined();
   });
 
-  test('not by what a node said before it knew what it leads now', () => {
+  test("not by a report that predates the node's current partitions", () => {
     expect(dropped({ 2: { mapIndex: SINCE - 1 } })).toBeUndefined();
     expect(dropped({}, MAP, TWO, { mapIndex: SINCE + 1 })).toBeUndefined();
   });
 
-  test('not while somebody is missing or learns, who could come to lead with what was there before', () => {
+  test('not while a missing member or a learner could become primary with older data', () => {
     const missing = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: life(3) }]);
     expect(dropped({}, missing)).toBeUndefined();
   });
 
-  test('not by what the next life of a node says, while the map has the one that led', () => {
+  test('not by the report of a new incarnation while the map names the previous one', () => {
     const nodes = Object.fromEntries([1, 2, 3].map((n) => [n, { report: clear, incarnation: n === 1 ? 2 : 1 }]));
     expect(planDictionaryDrop(TWO, MAP, observe(MAP, 3, nodes), SINCE)).toBeUndefined();
   });

@@ -134,7 +134,7 @@ describe('in ecc mode', () => {
     expect(cluster.masters(1)).toBe('n1 n1 n1');
   });
 
-  test("the timeout stretches with Raft's patience", () => {
+  test("the timeout grows with Raft's election timeout", () => {
     const cluster = new Cluster(false);
     cluster.patience = 4;
     cluster.silent.add(3);
@@ -142,7 +142,7 @@ describe('in ecc mode', () => {
     expect(cluster.masters(1)).toBe('n1 n2 n3');
   });
 
-  test('a partitioned node stops naming itself, and later names nobody', () => {
+  test('a partitioned node stops naming itself, and later names no node', () => {
     const cluster = new Cluster(false);
     cluster.silent.add(3);
     cluster.run(TIMEOUT_TICKS + 1);

@@ -34,7 +34,7 @@ describe('granting', () => {
     expect(ledger.leases(NOW + 550)).toEqual([]);
   });
 
-  test('keeps the leases of two lives of one node apart', () => {
+  test('distinguishes the leases of two incarnations of a node', () => {
     const ledger = new LeaseLedger(TIMINGS);
     ledger.answer(heartbeatOf(life(1)), at(NOW));
     ledger.answer(heartbeatOf(life(1, 2)), at(NOW + 300));
@@ -57,7 +57,7 @@ describe('granting', () => {
     expect(new LeaseLedger(TIMINGS).answer(heartbeatOf(life(6)), at(NOW, { held: [] })).leaseMs).toBe(0);
   });
 
-  test('goes on with contact one millisecond younger, and with k holders', () => {
+  test('continues with contact one millisecond younger, and with k holders', () => {
     const changed = { quorumContactMs: NOW - 299, aliveNodes: new Set(nodes(3)) };
     expect(new LeaseLedger(TIMINGS).answer(heartbeatOf(life(1)), at(NOW, changed)).leaseMs).toBe(500);
   });
@@ -74,7 +74,7 @@ describe('groups with other holders', () => {
     return { map, held: map.groups.filter(({ holders }) => holders.includes(life(number).nodeId)) };
   };
 
-  test('that are dead are left out, and stop nobody', () => {
+  test('that are dead are excluded, and block no lease', () => {
     const ledger = new LeaseLedger(TIMINGS);
     expect(ledger.answer(heartbeatOf(life(1)), at(NOW, heldBy(1)))).toMatchObject({ leaseMs: 500, exceptGroups: [2] });
     expect(ledger.answer(heartbeatOf(life(2)), at(NOW, heldBy(2)))).toMatchObject({ leaseMs: 500, exceptGroups: [] });
@@ -93,14 +93,14 @@ describe('groups with other holders', () => {
   });
 });
 
-describe('asking a primary to let go', () => {
+describe('a release request to a primary', () => {
   const asking = (): LeaseLedger => {
     const ledger = new LeaseLedger(TIMINGS);
     ledger.ask([letGoOf(1)], MAP, NOW);
     return ledger;
   };
 
-  test('goes with the answers to that member alone, which still has its leases', () => {
+  test('is sent only with the replies to that member, which keeps its leases', () => {
     const ledger = asking();
     expect(ledger.answer(heartbeatOf(life(1)), at(NOW))).toMatchObject({
       letGo: [{ group: 0, epoch: 1 }],
@@ -110,7 +110,7 @@ describe('asking a primary to let go', () => {
     expect(ledger.answer(heartbeatOf(life(1, 2)), at(NOW)).letGo).toEqual([]);
   });
 
-  test('in vain for one lease time ends its leases for that group, also when it is not asked for any more', () => {
+  test('that is ignored for one lease time ends its leases for that group, even if it is withdrawn', () => {
     const ledger = asking();
     expect(ledger.answer(heartbeatOf(life(1)), at(NOW + 499)).leaseMs).toBe(500);
     expect(ledger.overdue).toEqual([]);
@@ -124,7 +124,7 @@ describe('asking a primary to let go', () => {
     expect([0, 1].map((group) => leaseEndMs(lease, group))).toEqual([NOW + 1_049, NOW + 1_250]);
   });
 
-  test('does not end the leases of a member that has let go', () => {
+  test('does not end the leases of a member that has released the group', () => {
     const ledger = asking();
     const heartbeat = heartbeatOf(life(1), { letGo: [{ group: 0, epoch: 1 }] });
     expect(ledger.answer(heartbeat, at(NOW + 500)).leaseMs).toBe(500);
@@ -151,7 +151,7 @@ describe('asking a primary to let go', () => {
     expect(again).toMatchObject({ leaseMs: 500, exceptGroups: [] });
   });
 
-  test('of an epoch that is over is not passed on', () => {
+  test('of an earlier epoch is not sent', () => {
     const ledger = new LeaseLedger(TIMINGS);
     ledger.ask([{ ...letGoOf(1), epoch: 2 }], MAP, NOW);
     expect(ledger.answer(heartbeatOf(life(1)), at(NOW)).letGo).toEqual([]);

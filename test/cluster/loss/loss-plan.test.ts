@@ -11,11 +11,11 @@ const RECREATE_ADVICE = { incarnation: 2, leased: false };
 const accepted = { acceptedLosses: [{ group: 0, epoch: 1 }] };
 
 describe('a group', () => {
-  test('is in no trouble while k of its members are up', () => {
+  test('is available while k of its members are up', () => {
     expect(unavailableGroupsOf(MAP, observe(MAP, 5, { 1: SILENT, 2: RECREATE_ADVICE }))).toEqual([]);
   });
 
-  test('is in trouble, and not lost, while enough of those who do not answer may return', () => {
+  test('is unavailable but not lost while enough silent members may return', () => {
     expect(unavailableGroupsOf(MAP, observe(MAP, 5, { 1: SILENT, 2: SILENT, 4: RECREATE_ADVICE }))).toEqual([
       { group: 0, epoch: 1, over: [node(4)], silent: [node(1), node(2)], isLost: false },
     ]);
@@ -29,7 +29,7 @@ describe('a group', () => {
     expect(trouble).toEqual({ group: 0, epoch: 1, over: [node(1), node(2), node(4)], silent: [], isLost: true });
   });
 
-  test('is lost as well when those who do not answer were removed from the cluster', () => {
+  test('is also lost if its silent members were removed from the cluster', () => {
     const changes = { 1: SILENT, 2: SILENT, 4: SILENT };
     expect(unavailableGroupsOf(MAP, observe(MAP, 5, changes))[0]?.isLost).toBe(false);
     const members = nodes(5).filter((id) => id === node(3) || id === node(5));
@@ -49,11 +49,11 @@ describe('a group', () => {
 describe('a loss', () => {
   const three = { 1: RECREATE_ADVICE, 2: RECREATE_ADVICE, 4: RECREATE_ADVICE };
 
-  test('is not declared before somebody has said so', () => {
+  test('is not declared before an operator accepts it', () => {
     expect(planMapChange(MAP, observe(MAP, 5, three))?.type).not.toBe('accept-loss');
   });
 
-  test('is declared for the epoch that was accepted, with all who are up as survivors', () => {
+  test('is declared for the accepted epoch, with all running members as survivors', () => {
     expect(planMapChange(MAP, observe(MAP, 5, three, accepted))).toEqual({
       type: 'accept-loss',
       group: 0,
@@ -65,11 +65,11 @@ describe('a loss', () => {
     expect(planMapChange(MAP, observe(MAP, 5, three, other))?.type).not.toBe('accept-loss');
   });
 
-  test('is not declared while enough may return, whoever has said what', () => {
+  test('is not declared while enough members may return, even if it was accepted', () => {
     expect(planMapChange(MAP, observe(MAP, 5, { 1: SILENT, 2: SILENT, 4: SILENT }, accepted))).toBeUndefined();
   });
 
-  test('waits for the leases of all who leave, and for a new leader to know them', () => {
+  test('waits for the leases of all leaving members, and for a new leader to know them', () => {
     const leased = { ...three, 1: { incarnation: 2 } };
     expect(planMapChange(MAP, observe(MAP, 5, leased, accepted))?.type).not.toBe('accept-loss');
     const fresh = { ...accepted, leadsSinceMs: NOW - 100 };
@@ -82,7 +82,7 @@ describe('a loss', () => {
     expect(planMapChange(MAP, observe(MAP, 5, changes, fresh))?.type).not.toBe('accept-loss');
   });
 
-  test('lets a position that nobody knows begin empty, once its holder is up', () => {
+  test('lets a position without any copy begin empty once its holder is up', () => {
     const changes = { 1: RECREATE_ADVICE, 2: SILENT, 4: RECREATE_ADVICE, 5: RECREATE_ADVICE };
     const waiting = observe(MAP, 5, changes, accepted);
     expect(previewLosses(MAP, waiting)).toMatchObject([{ fates: ['emptied', 'emptied', 'kept'], missing: [node(2)] }]);
@@ -96,7 +96,7 @@ describe('a loss', () => {
     });
   });
 
-  test('gives up a silent member as well, since nobody could leave the group before', () => {
+  test('also drops a silent member, since no member could leave the group before', () => {
     const observed = observe(MAP, 5, { ...three, 3: SILENT }, accepted);
     expect(planMapChange(MAP, observed)).toMatchObject({ survivors: [life(5)] });
   });
@@ -114,7 +114,7 @@ describe('a loss', () => {
     expect(planMapChange(MAP, observe(MAP, 5, all, { lossPolicy: 'reset' }))?.type).toBe('cold-start');
   });
 
-  test('is acknowledged when somebody has taken note of it', () => {
+  test('is acknowledged by an operator', () => {
     const lost = applyMapCommand(MAP, { type: 'cold-start', epochs: [1], members: lives(5, 2) }, 9);
     const all = { 1: RECREATE_ADVICE, 2: RECREATE_ADVICE, 3: RECREATE_ADVICE, 4: RECREATE_ADVICE, 5: RECREATE_ADVICE };
     const noted = { acknowledgedLosses: [{ group: 0, lossGeneration: 1 }] };
@@ -128,7 +128,7 @@ describe('a loss', () => {
 describe('a group that is damaged', () => {
   const reported = (epoch = 1): object => ({ report: { damaged: [{ group: 0, epoch }] } });
 
-  test('counts as lost while all its members are up, though it is in no trouble; nobody would leave', () => {
+  test('counts as lost although all its members are up', () => {
     const observed = observe(MAP, 5, { 4: reported() });
     expect(unavailableGroupsOf(MAP, observed)).toEqual([]);
     expect(previewLosses(MAP, observed)).toEqual([
@@ -147,7 +147,7 @@ describe('a group that is damaged', () => {
     ]);
   });
 
-  test('has its loss declared when somebody has accepted it, with all members as survivors', () => {
+  test('has its loss declared once it is accepted, with all members as survivors', () => {
     expect(planMapChange(MAP, observe(MAP, 5, { 4: reported() }))).toBeUndefined();
     const command = planMapChange(MAP, observe(MAP, 5, { 4: reported() }, accepted));
     expect(command).toMatchObject({ type: 'accept-loss', group: 0, epoch: 1, beginners: [] });
@@ -169,7 +169,7 @@ describe('a group that is damaged', () => {
     expect(planMapChange(MAP, observed)?.type).toBe('remove');
   });
 
-  test('is not when a node tells of another epoch', () => {
+  test('is ignored if a node reports another epoch', () => {
     expect(previewLosses(MAP, observe(MAP, 5, { 4: reported(2) }))).toEqual([]);
   });
 });

@@ -16,11 +16,11 @@ const afterColdStart = applyMapCommand(
 );
 
 describe('groups that begin empty', () => {
-  test('are told when every node has been started anew', () => {
+  test('are reported when every node has restarted', () => {
     expect(groupsThatLost('began-empty', first, afterColdStart, life(1, 2))).toEqual([0, 1, 2]);
   });
 
-  test('are told once', () => {
+  test('are reported once', () => {
     expect(groupsThatLost('began-empty', afterColdStart, afterColdStart, life(1, 2))).toEqual([]);
   });
 
@@ -28,7 +28,7 @@ describe('groups that begin empty', () => {
     expect(groupsThatLost('began-empty', EMPTY_MAP, first, life(1))).toEqual([]);
   });
 
-  test('are none for a life that was not there, and reads about it in the log', () => {
+  test('are not reported to a later incarnation that reads the log', () => {
     expect(groupsThatLost('began-empty', first, afterColdStart, life(1, 3))).toEqual([]);
   });
 

@@ -41,8 +41,8 @@ function plan(changes: Changes, changed: Partial<Observations> = {}): MapCommand
   return planMapChange(MAP, observe(MAP, 5, changes, { members: nodes(5), ...changed }));
 }
 
-describe('heirs', () => {
-  test('are put in at once when all are back, in a new epoch and without a loss', () => {
+describe('successors', () => {
+  test('resume immediately when all are back, in a new epoch and without a loss', () => {
     expect(plan(heirs([1, 2, 3, 4, 5], { cameMsAgo: 50 }))).toEqual(resume(1, 2, 3, 4, 5));
     const after = applyAll(MAP, [resume(1, 2, 3, 4, 5)]);
     expect(groupOf(after)).toEqual({ ...groupOf(MAP), epoch: 2, inSync: lives(5, 2), former: lives(5) });
@@ -55,7 +55,7 @@ describe('heirs', () => {
     expect(plan({ ...away, ...heirs([1, 2]) })).toBeUndefined();
   });
 
-  test('wait for the lease of the life before, which is not taken out meanwhile', () => {
+  test('wait for the lease of the previous incarnation, which is not removed meanwhile', () => {
     expect(plan(heirs([5], { leased: true }))).toBeUndefined();
     expect(plan(heirs([5]))).toEqual(resume(5));
   });
@@ -66,18 +66,18 @@ describe('heirs', () => {
     ]);
   });
 
-  test('are put in before a loss is declared, so that what they have stays', () => {
+  test('resume before a loss is declared, so that their data is kept', () => {
     expect(plan({ 1: EMPTY, 2: EMPTY, 4: EMPTY, ...heirs([3]) }, { lossPolicy: 'reset' })).toEqual(resume(3));
   });
 
-  test('count for nothing with the image of another life, or before all nodes know of them', () => {
+  test('are ignored with the image of another incarnation, or before all nodes support them', () => {
     const old = { resumes: [{ group: 0, incarnation: life(1, 7).incarnation, ...STOPPED }] };
     expect(plan({ 1: { ...EMPTY, report: old } })?.type).toBe('remove');
     expect(plan(heirs([1]), { clusterVersion: 4 })?.type).toBe('remove');
   });
 });
 
-test('a life goes on once, and only while it is in sync', () => {
+test('an incarnation is resumed once, and only while it is in sync', () => {
   const resumed = applyAll(MAP, [resume(1)]);
   const out = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: life(1) }]);
   const again = {
@@ -100,7 +100,7 @@ test('after a stop that was cut short, only the groups that too few have written
   expect(planMapChange(after, observe(after, 5, changes))).toEqual(resume(1, 2, 3));
 });
 
-test('of nodes that stop together the first is not taken out', () => {
+test('the first of several nodes that stop together is not removed', () => {
   const halting = { report: { halting: true } };
   expect(plan({ 1: SILENT, 2: halting })?.type).toBe('remove');
   expect(plan({ 1: SILENT, 2: halting, 3: halting })).toBeUndefined();
@@ -118,20 +118,20 @@ describe('journals that lack the last moments', () => {
     expect(plan(heirs([1, 5], {}, PARTIAL))?.type).toBe('remove');
   });
 
-  test('are not given up by a new leader for the sake of members that it has not heard yet', () => {
+  test('are not dropped by a new leader for members that it has not heard from yet', () => {
     const unheard = { incarnation: 0, leased: false };
     const changes = { ...heirs([5], {}, PARTIAL), 2: unheard, 3: unheard, 4: unheard };
     expect(plan(changes, { leadsSinceMs: NOW - 100 })).toBeUndefined();
   });
 
-  test('are gone back to when all nodes have ended, instead of a cold start, and that is told', () => {
+  test('are rolled back to instead of a cold start when all nodes have exited, which is reported', () => {
     expect(plan(heirs([1, 2, 3, 4, 5], {}, PARTIAL))).toEqual(undo(1, 2, 3, 4, 5));
     const after = applyAll(MAP, [undo(1, 2, 3, 4, 5)]);
     expect(groupOf(after)).toMatchObject({ inSync: lives(5, 2), lossGeneration: 1, loss: 'undone', undone: 1 });
     expect(decodeMap(encodeMap(after))).toEqual(after);
   });
 
-  test('put out who has lived on, once it has let go', () => {
+  test('remove a surviving member once it has released its partitions', () => {
     const changes = heirs([3, 4, 5], {}, PARTIAL);
     const observed = observe(MAP, 5, changes, { members: nodes(5), lossPolicy: 'reset' });
     expect(planMapChange(MAP, observed)).toBeUndefined();

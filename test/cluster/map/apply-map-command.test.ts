@@ -72,7 +72,7 @@ describe('remove', () => {
     expect(group.acting).toEqual([node(4), null, null]);
   });
 
-  test('leaves the other groups as they are', () => {
+  test('leaves the other groups unchanged', () => {
     const after = applyAll(MAP, [remove(1, 1)]);
     expect(after.groups.slice(1)).toEqual(MAP.groups.slice(1));
   });
@@ -137,11 +137,11 @@ describe('stop-joining', () => {
   const joining = applyMapCommand(applyAll(MAP, [remove(1, 1)]), join(1, 2), 77);
   const stop = { type: 'stop-joining', group: 0, member: life(1, 2), joinIndex: 77 } as const;
 
-  test('gives the learner up and begins no epoch', () => {
+  test('drops the learner and begins no epoch', () => {
     expect(groupOf(applyMapCommand(joining, stop, 78))).toEqual({ ...groupOf(joining), joining: [] });
   });
 
-  test('has no effect on another attempt or another life', () => {
+  test('has no effect on another attempt or incarnation', () => {
     expectNoEffect(joining, { ...stop, joinIndex: 76 });
     expectNoEffect(joining, { ...stop, member: life(1) });
   });
@@ -177,7 +177,7 @@ describe('promote', () => {
     expect(group.inSync).toEqual([life(1), life(2), life(3), life(4, 2), life(5)]);
   });
 
-  test('of a parity holder leaves who acts as it is', () => {
+  test('of a parity holder leaves the acting primaries unchanged', () => {
     const bothOut = applyMapCommand(applyAll(MAP, [remove(4, 1), remove(1, 2)]), join(4, 3), 77);
     const declarations = [0, 1, 2].map((position) => declared(bothOut, 0, position, life(4, 2), 77));
     const back = applyMapCommand(bothOut, { ...promoteParity, epoch: 3, declarations }, 78);
@@ -220,7 +220,7 @@ describe('cold-start', () => {
   const epochs = MAP.groups.map(({ epoch }) => epoch);
   const coldStart = { type: 'cold-start' as const, epochs, members: lives(5, 2) };
 
-  test('begins all groups empty behind their floor, with the new lives in sync', () => {
+  test('begins all groups empty above their floor, with the new incarnations in sync', () => {
     const map = applyMapCommand(MAP, coldStart, 50);
     for (const { epoch, inSync, lossGeneration, loss, logStarts, versionFloor, acting } of map.groups) {
       expect([epoch, lossGeneration, loss, versionFloor]).toEqual([2, 1, 'began-empty', 2 * FLOOR_STEP]);
@@ -258,7 +258,7 @@ describe('accept-loss', () => {
   const accept = (group: number, survivors: readonly GroupMember[], beginners: readonly GroupMember[] = []) =>
     ({ type: 'accept-loss', group, epoch: 1, survivors, beginners }) as const;
 
-  test('leaves the survivors with what they hold, parity holders leading for who is gone, in a new epoch', () => {
+  test("keeps the survivors' data in a new epoch, with parity holders acting for the missing nodes", () => {
     const after = groupOf(applyAll(MAP, [accept(0, [life(2), life(5)])]));
     expect(after).toEqual({
       ...groupOf(MAP),
@@ -270,7 +270,7 @@ describe('accept-loss', () => {
     });
   });
 
-  test('lets positions that nobody knows begin empty behind the floor, each on its holder; the others keep their logs', () => {
+  test('lets positions without any copy begin empty above the floor, while the others keep their logs', () => {
     const after = groupOf(applyAll(MAP, [accept(0, [life(2)], [life(1, 2), life(3, 2)])]));
     expect(after.inSync).toEqual([life(1, 2), life(2), life(3, 2)]);
     expect(after.acting).toEqual([null, null, null]);
@@ -292,7 +292,7 @@ describe('accept-loss', () => {
     expect(groupOf(after)).toMatchObject({ inSync: [life(5)], acting: [node(5), node(5), node(5)], lossGeneration: 2 });
   });
 
-  test('leaves everybody in when what they hold is damaged', () => {
+  test('keeps all members if only their shards are damaged', () => {
     const all = [1, 2, 3, 4, 5].map((number) => life(number));
     const before = groupOf(MAP);
     expect(groupOf(applyAll(MAP, [accept(0, all)]))).toEqual({
@@ -321,7 +321,7 @@ describe('replace-holder', () => {
   const replace = (epoch: number, holder: number, by: number) =>
     ({ type: 'replace-holder', group: 0, epoch, holder: node(holder), by: node(by) }) as const;
 
-  test('gives a place to another node, which can join from then on, and changes no configuration', () => {
+  test('gives a position to another node, which can then join, and changes no configuration', () => {
     const after = applyAll(out, [replace(2, 3, 6)]);
     expect(groupOf(after)).toEqual({ ...groupOf(out), holders: [1, 2, 6, 4, 5].map(node) });
     const joined = applyAll(after, [{ type: 'join', group: 0, epoch: 2, member: life(6), replaces: 0 }]);
@@ -355,7 +355,7 @@ describe('acknowledge-loss', () => {
   });
 });
 
-describe('a place moves', () => {
+describe('a position moves', () => {
   const begin = (position: number, by = 6, epoch = 1): MapCommand => {
     return { type: 'begin-move', group: 0, epoch, position, member: life(by) };
   };
@@ -365,7 +365,7 @@ describe('a place moves', () => {
     return { type: 'promote', group: 0, epoch, member: life(number), joinIndex: 10, declarations };
   };
 
-  test('to a newcomer, who learns while everybody stays in sync', () => {
+  test('to a newcomer, which resyncs while all members stay in sync', () => {
     const moving = applyAll(MAP, [begin(1)]);
     expect(groupOf(moving)).toEqual({ ...groupOf(MAP), joining: [{ ...life(6), joinIndex: 10, takes: 1 }] });
     expect(learnersOf(groupOf(moving), 3, 1)).toHaveLength(1);
@@ -387,7 +387,7 @@ describe('a place moves', () => {
     expect(moved.holders).toEqual([1, 2, 3, 4, 6].map(node));
   });
 
-  test('no more when somebody leaves, and still when all go on in another epoch', () => {
+  test('no further once a member leaves, but continues through a renewal of the epoch', () => {
     const moving = applyAll(MAP, [begin(1)]);
     expect(groupOf(applyAll(moving, [remove(5, 1)])).joining).toEqual([]);
     expect(groupOf(applyAll(moving, [{ type: 'renew', group: 0, epoch: 1 }])).joining).toHaveLength(1);

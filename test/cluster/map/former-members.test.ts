@@ -68,7 +68,7 @@ describe('a departed member', () => {
     expect([after.former, after.joining]).toMatchObject([undefined, [life(1, 2)]]);
   });
 
-  test('stands in for a node that was killed during the shutdown of all', () => {
+  test('replaces a node that was killed during the shutdown of all', () => {
     const changes = { 1: backWithImage(1), 2: EMPTY, 3: backWithImage(3) };
     expect(unavailableGroupsOf(WITHOUT_N1, observed(WITHOUT_N1, changes))).toEqual([]);
     const after = groupOf(applyPlan(WITHOUT_N1, changes));
@@ -101,7 +101,7 @@ describe('a departed member', () => {
     expect(planMapChange(map, observe(map, 5, { ...changes, 5: letsGo }, { members: nodes(5) }))?.type).toBe('resume');
   });
 
-  test('takes its partition back only after the acting primary has let go', () => {
+  test('takes its partition back only after the acting primary has released it', () => {
     const changes = { 1: backWithImage(1), 2: EMPTY };
     expect(plan(WITHOUT_N1, changes)).toBeUndefined();
     expect(planLetGo(WITHOUT_N1, observed(WITHOUT_N1, changes))).toEqual([{ member: life(3), group: 0, epoch: 2 }]);
@@ -115,7 +115,7 @@ describe('a departed member', () => {
   });
 });
 
-describe('lives that were resumed from shutdown images', () => {
+describe('incarnations that were resumed from shutdown images', () => {
   const all = (change: (number: number) => Changes[number]): Changes => ({ 1: change(1), 2: change(2), 3: change(3) });
   const RESUMED = applyPlan(
     MAP,
@@ -123,13 +123,13 @@ describe('lives that were resumed from shutdown images', () => {
   );
   const running = all(() => ({ incarnation: 2 }));
 
-  test('stay listed until every heir has applied that and adopted its image', () => {
+  test('stay listed until every successor has applied that and adopted its image', () => {
     expect(plan(RESUMED, { ...running, 1: backWithImage(1), 2: { incarnation: 2, ...WAITS } })).toBeUndefined();
     expect(plan(RESUMED, { ...running, 1: { incarnation: 2, report: { adopting: [0] } } })).toBeUndefined();
     expect(groupOf(applyPlan(RESUMED, running)).former).toBeUndefined();
   });
 
-  test('save the group if the heirs are killed before their first flush', () => {
+  test('save the group if the successors are killed before their first flush', () => {
     const after = groupOf(
       applyPlan(
         RESUMED,
@@ -139,7 +139,7 @@ describe('lives that were resumed from shutdown images', () => {
     expect(after).toMatchObject({ inSync: lives(3, 3), former: lives(3), lossGeneration: 0 });
   });
 
-  test('make the everysec journal of an heir whole, so that it combines with the images of others', () => {
+  test("complete a successor's everysec journal, so that it combines with the images of others", () => {
     const journal = backWithImage(1, 3, { incarnation: life(1, 2).incarnation, isJournaled: true, isPartial: true });
     const changes = { 1: journal, 2: backWithImage(2, 3), 3: { incarnation: 3, leased: false } };
     expect(groupOf(applyPlan(RESUMED, changes))).toMatchObject({

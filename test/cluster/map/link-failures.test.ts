@@ -88,7 +88,7 @@ test('a connection that has been missing briefly, or to an earlier process, is n
     expect(MAP.groups.flatMap((group) => linkVictim(MAP, group, observed) ?? [])).toEqual([]);
 });
 
-test('an Append that is young is no trouble', () => {
+test('a recent unacknowledged append is not a broken link', () => {
   const report = { unacknowledged: [{ nodeId: life(4).nodeId, ageMs: 1_500 }] };
   expect(linkVictim(MAP, groupOf(MAP), observe(MAP, 5, { 1: { report } }))).toBeUndefined();
 });

@@ -21,7 +21,7 @@ test('an acting node that holds nothing is refused', () => {
   expect(() => decodeMap(bytes)).toThrow(MalformedBytes);
 });
 
-test('only a map in which a place moves takes a form that release 0.1.0 does not know', () => {
+test('only a map with a moving position needs a format that release 0.1.0 lacks', () => {
   const map = newMap(2, 1);
   const moving = applyAll(map, [{ type: 'begin-move', group: 0, epoch: 1, position: 1, member: life(4) }]);
   expect([encodeMap(map)[0], encodeMap(moving)[0]]).toEqual([1, 2]);

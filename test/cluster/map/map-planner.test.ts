@@ -31,7 +31,7 @@ test('a group that is about to change is left alone', () => {
   expect(planned(0, 1, 2, 3, 4)).toBeUndefined();
 });
 
-test('a place does not go on moving to a node that is to be taken out', () => {
+test('a move to a node that is being removed is aborted', () => {
   const moving = applyAll(MAP, [{ type: 'begin-move', group: 0, epoch: 1, position: 1, member: life(6) }]);
   expect(planMapChange(moving, observe(moving, 6))).toBeUndefined();
   const observed = observe(moving, 6, {}, { emptying: new Set([node(6)]) });
@@ -50,7 +50,7 @@ describe('creation of the groups', () => {
     expect(command && applyAll(EMPTY_MAP, [command])).toEqual(newMap(3, 2));
   });
 
-  test('gives all nodes a place in as many groups', () => {
+  test('gives every node a position in equally many groups', () => {
     const command = planMapChange(EMPTY_MAP, observe(EMPTY_MAP, 7));
     expect(command).toMatchObject({ members: lives(7), groups: defaultGroups(nodes(7), 3, 2) });
     const map = command && applyAll(EMPTY_MAP, [command]);
@@ -70,7 +70,7 @@ describe('creation of the groups', () => {
     expect(planMapChange(map, observe(map, 8, reports, { members: nodes(8) }))).toBeUndefined();
   });
 
-  test('does without zones until all nodes have said theirs', () => {
+  test('ignores zones until all nodes have reported theirs', () => {
     const reports = { 1: { report: { zone: 'a' } }, 2: { report: { zone: 'b' } } };
     const command = planMapChange(EMPTY_MAP, observe(EMPTY_MAP, 7, reports, { members: nodes(7) }));
     expect(command).toMatchObject({ groups: defaultGroups(nodes(7), 3, 2) });
@@ -86,7 +86,7 @@ describe('creation of the groups', () => {
     expect(planned(0, { members: nodes(6) })).toMatchObject({ members: lives(6) });
   });
 
-  test('waits for what a node that is there has room for, however long: as many groups as there are stay', () => {
+  test("waits indefinitely for a running node's capacity, because the number of groups is permanent", () => {
     const planned = (report: object) =>
       planMapChange(EMPTY_MAP, observe(EMPTY_MAP, 5, { 2: { report } }, { members: nodes(5), groupsPerNode: 2 }));
     expect(planned({ mostPlaces: 0, freeBytes: 0 })).toBeUndefined();
@@ -97,7 +97,7 @@ describe('creation of the groups', () => {
 });
 
 describe('removal', () => {
-  test('of a backup that does not heartbeat comes at once', () => {
+  test('of a replica that sends no heartbeats is immediate', () => {
     expect(planMapChange(MAP, observe(MAP, 5, { 4: { ...DEAD, leased: true } }))).toEqual(remove(4));
   });
 
@@ -111,26 +111,26 @@ describe('removal', () => {
     expect(planMapChange(MAP, observe(MAP, 5, { 1: DEAD }))).toEqual(remove(1));
   });
 
-  test('of a primary waits until the leases of the leader before have run out (I4 d)', () => {
+  test("of a primary waits until the previous leader's leases have expired (I4 d)", () => {
     const leading = (forMs: number) => observe(MAP, 5, { 1: DEAD }, { leadsSinceMs: NOW - forMs });
     expect(planMapChange(MAP, leading(879))).toBeUndefined();
     expect(planMapChange(MAP, leading(880))).toEqual(remove(1));
   });
 
-  test('of a node that this leader has never heard counts from when it began to lead', () => {
+  test('of a node that this leader has never heard from counts from its election', () => {
     const silent = { incarnation: 0, leased: false };
     const leading = (forMs: number) => observe(MAP, 5, { 4: silent }, { leadsSinceMs: NOW - forMs });
     expect(planMapChange(MAP, leading(699))).toBeUndefined();
     expect(planMapChange(MAP, leading(700))).toEqual(remove(4));
   });
 
-  test('of a life that a newer one has succeeded needs no timeout, but the end of its lease', () => {
+  test('of a superseded incarnation needs no timeout, only the end of its lease', () => {
     expect(planMapChange(MAP, observe(MAP, 5, { 4: { incarnation: 2 } }))).toEqual(remove(4));
     expect(planMapChange(MAP, observe(MAP, 5, { 1: { incarnation: 2 } }))).toBeUndefined();
     expect(planMapChange(MAP, observe(MAP, 5, { 1: { incarnation: 2, leased: false } }))).toEqual(remove(1));
   });
 
-  test('the lease of the newer life does not keep the older one in', () => {
+  test('is not delayed by the lease of the newer incarnation', () => {
     const leases = [{ member: life(1, 2), endMs: NOW + 500, earlierEndsMs: new Map<number, number>() }];
     expect(planMapChange(MAP, observe(MAP, 5, { 1: { incarnation: 2 } }, { leases }))).toEqual(remove(1));
   });
@@ -141,13 +141,13 @@ describe('removal', () => {
     expect(planMapChange(WITHOUT_1, observed(false))).toEqual(remove(4, 2));
   });
 
-  test('goes one by one, and on while k remain alive', () => {
+  test('proceeds one member at a time while k remain alive', () => {
     const observed = observe(MAP, 5, { 1: DEAD, 2: DEAD });
     expect(planMapChange(MAP, observed)).toEqual(remove(1));
     expect(planMapChange(WITHOUT_1, observed)).toEqual(remove(2, 2));
   });
 
-  test('is not planned while fewer than k are alive: who comes back is then still in sync', () => {
+  test('is not planned while fewer than k are alive, so that returning members are still in sync', () => {
     expect(planMapChange(MAP, observe(MAP, 5, { 1: DEAD, 2: DEAD, 4: DEAD }))).toBeUndefined();
   });
 
@@ -159,14 +159,14 @@ describe('removal', () => {
 });
 
 describe('broken links', () => {
-  test('between a primary and a backup put the backup out: on a tie the non-primary leaves', () => {
+  test('between a primary and a replica remove the replica on a tie', () => {
     const fiveGroups = newMap(3, 2);
     const observed = observe(fiveGroups, 5, { 1: { report: waitingFor(4) } });
     expect(planMapChange(fiveGroups, observed)).toEqual(remove(4));
     expect(planLetGo(MAP, observe(MAP, 5, { 4: { report: waitingFor(1, 2, 3) } }))).toEqual([]);
   });
 
-  test('put a primary out that has the larger share of them, once it has let go', () => {
+  test('remove a primary that has the larger share of them, once it has released its partitions', () => {
     const reports = waitingFor(4, 5);
     const observed = observe(MAP, 5, { 1: { report: reports } });
     expect(planLetGo(MAP, observed)).toEqual([{ member: life(1), group: 0, epoch: 1 }]);
@@ -187,46 +187,46 @@ describe('broken links', () => {
     expect(planLetGo(MAP, stillIn)).toEqual([]);
   });
 
-  test('do not count between nodes that say nothing to each other in the group', () => {
+  test('do not count between nodes that exchange no messages in the group', () => {
     expect(planMapChange(MAP, observe(MAP, 5, { 1: { report: waitingFor(2) } }))).toBeUndefined();
   });
 
-  test('put nobody out where fewer than k alive would remain', () => {
+  test('remove no member if fewer than k would remain alive', () => {
     const three = applyAll(WITHOUT_1, [{ type: 'remove', group: 0, epoch: 2, member: life(5) }]);
     const observed = observe(three, 5, { 1: DEAD, 2: { report: waitingFor(4) }, 5: DEAD });
     expect(planMapChange(three, observed)).toBeUndefined();
     expect(planLetGo(three, observed)).toEqual([]);
   });
 
-  test('make an end of a learner first', () => {
+  test('remove a learner first', () => {
     const observed = observe(JOINING_5, 5, { 1: { report: waitingFor(4, 5) }, 5: { incarnation: 2 } });
     expect(planMapChange(JOINING_5, observed)).toMatchObject({ type: 'stop-joining', member: life(5, 2) });
   });
 });
 
-describe('letting go', () => {
+describe('a release', () => {
   const letGo = { report: { letGo: [{ group: 0, epoch: 1 }] } };
 
   test('is answered by a new epoch with the same members when none is to leave', () => {
     expect(planMapChange(MAP, observe(MAP, 5, { 1: letGo }))).toEqual({ type: 'renew', group: 0, epoch: 1 });
   });
 
-  test('of an earlier epoch has been answered', () => {
+  test('of an earlier epoch is ignored', () => {
     const renewed = applyAll(MAP, [{ type: 'renew', group: 0, epoch: 1 }]);
     expect(planMapChange(renewed, observe(renewed, 5, { 1: letGo }))).toBeUndefined();
   });
 
-  test('by who is not in sync is nothing to answer', () => {
+  test('by a node that is not in sync is ignored', () => {
     const report = { letGo: [{ group: 0, epoch: 2 }] };
     expect(planMapChange(JOINING_1, observe(JOINING_1, 5, { 1: { incarnation: 2, report } }))).toBeUndefined();
   });
 
-  test('by a new leader waits for what the one before has granted, too', () => {
+  test("under a new leader also waits for the previous leader's grants", () => {
     const reports = { report: { ...waitingFor(4, 5), ...letGo.report } };
     expect(planMapChange(MAP, observe(MAP, 5, { 1: reports }, { leadsSinceMs: NOW - 879 }))).toBeUndefined();
   });
 
-  test('that was asked for in vain is answered once the lease is over', () => {
+  test('that was requested without success is replaced by the expiry of the lease', () => {
     const overdue = [{ member: life(1), group: 0, epoch: 1 }];
     expect(planMapChange(MAP, observe(MAP, 5, {}, { overdue }))).toBeUndefined();
     const over = observe(MAP, 5, { 1: { leased: false } }, { overdue });
@@ -257,16 +257,16 @@ describe('joining', () => {
     expect(planMapChange(WITHOUT_1, after(12))).toEqual(join(1));
   });
 
-  test('goes on by itself', () => {
+  test('needs no further commands', () => {
     expect(planMapChange(JOINING_1, observe(JOINING_1, 5, { 1: { incarnation: 2 } }))).toBeUndefined();
   });
 
-  test('begins anew for a newer life of the learner', () => {
+  test('restarts for a newer incarnation of the learner', () => {
     const command = planMapChange(JOINING_1, observe(JOINING_1, 5, { 1: { incarnation: 3 } }));
     expect(command).toEqual({ ...join(1, 10), member: life(1, 3) });
   });
 
-  test('begins anew when the learner says that this attempt has failed', () => {
+  test('restarts when the learner reports that its attempt has failed', () => {
     const broken = (joinIndex: number) => ({ incarnation: 2, report: { brokenJoins: [{ group: 0, joinIndex }] } });
     expect(planMapChange(JOINING_1, observe(JOINING_1, 5, { 1: broken(9) }))).toBeUndefined();
     expect(planMapChange(JOINING_1, observe(JOINING_1, 5, { 1: broken(10) }))).toEqual(join(1, 10));
@@ -291,7 +291,7 @@ describe('promotion', () => {
   const complete1 = [declared(JOINING_1, 0, 0, life(1, 2), 10)];
   const byPosition = [0, 1, 2].map((position) => declared(JOINING_5, 0, position, life(5, 2), 10));
 
-  test('of a data holder takes the declaration of who acts for it', () => {
+  test('of a data holder needs the declaration of its acting primary', () => {
     const report = { declarations: complete1, letGo: [{ group: 0, epoch: 2 }] };
     const observed = observe(JOINING_1, 5, { 1: { incarnation: 2 }, 4: { report } });
     const command = planMapChange(JOINING_1, observed);
@@ -329,7 +329,7 @@ describe('promotion', () => {
     expect(planMapChange(JOINING_1, observed)?.type).not.toBe('promote');
   });
 
-  test('is not planned on the word of who is not the primary', () => {
+  test('is not planned on the declaration of a node that is not the primary', () => {
     const observed = observe(JOINING_1, 5, { 1: { incarnation: 2 }, 5: { report: { declarations: complete1 } } });
     expect(planMapChange(JOINING_1, observed)).toBeUndefined();
   });
@@ -356,7 +356,7 @@ describe('cold start', () => {
   const restarted = { incarnation: 2, leased: false };
   const all = { 1: restarted, 2: restarted, 3: restarted, 4: restarted, 5: restarted };
 
-  test('comes when every in-sync life has been succeeded', () => {
+  test('happens when every in-sync incarnation has been superseded', () => {
     expect(planMapChange(MAP, observe(MAP, 5, all))).toEqual({
       type: 'cold-start',
       epochs: [1],
@@ -379,7 +379,7 @@ describe('cold start', () => {
     expect(planMapChange(MAP, observe(MAP, 5, changes))?.type).not.toBe('cold-start');
   });
 
-  test('waits for the leases of the leader before', () => {
+  test("waits for the previous leader's leases", () => {
     expect(planMapChange(MAP, observe(MAP, 5, all, { leadsSinceMs: NOW - 879 }))).toBeUndefined();
   });
 

@@ -14,7 +14,7 @@ const GROUP: Group = {
   loss: 'declared',
 };
 
-test('every position is told with its role, its holder and who leads', () => {
+test('every position is reported with its role, holder and primary', () => {
   const { groups, ...head } = reportMap({ k: 2, m: 1, groups: [GROUP] }, 91);
   expect(head).toEqual({ k: 2, m: 1, mapIndex: 91 });
   expect(groups).toEqual([
@@ -32,11 +32,11 @@ test('every position is told with its role, its holder and who leads', () => {
   ]);
 });
 
-test('a holder that is neither in sync nor learning is out, and nobody leads when nobody acts', () => {
+test('a holder that is neither in sync nor a learner is out, and its partition may have no primary', () => {
   const { groups } = reportMap({ k: 2, m: 1, groups: [{ ...GROUP, joining: [], acting: [null, null] }] }, 92);
   expect(groups[0]?.positions[1]).toMatchObject({ state: 'out', incarnation: 0, primary: '' });
 });
 
-test('a map without groups is told as such', () => {
+test('a map without groups is reported as such', () => {
   expect(reportMap(EMPTY_MAP, 3)).toEqual({ k: 0, m: 0, mapIndex: 3, groups: [] });
 });

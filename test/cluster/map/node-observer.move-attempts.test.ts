@@ -7,7 +7,7 @@ const MAP = newMap(2, 1);
 const MOVING = applyAll(MAP, [{ type: 'begin-move', group: 0, epoch: 1, position: 1, member: life(4) }]);
 const stop: MapCommand = { type: 'stop-joining', group: 0, member: life(4), joinIndex: 10 };
 
-test('a node to which a place did not get is left alone, for twice as long each time', () => {
+test('the target of a failed move is skipped with an exponential backoff', () => {
   const attempts = new MoveAttempts();
   const fail = (nowMs: number): number => {
     attempts.onMap(MAP, MOVING, nowMs);
@@ -19,7 +19,7 @@ test('a node to which a place did not get is left alone, for twice as long each 
   expect(fail(30_000)).toBe(600_000);
 });
 
-test('a move that ends since somebody else is missing says nothing against the node', () => {
+test('a move that is aborted for another member does not count against its target', () => {
   const attempts = new MoveAttempts();
   const without1 = applyAll(MOVING, [{ type: 'remove', group: 0, epoch: 1, member: life(1) }]);
   expect(without1.groups[0]?.joining).toEqual([]);
@@ -27,7 +27,7 @@ test('a move that ends since somebody else is missing says nothing against the n
   expect(attempts.barredUntilMs.size).toBe(0);
 });
 
-test('a move that succeeds makes that good', () => {
+test('a successful move resets the backoff', () => {
   const attempts = new MoveAttempts();
   attempts.onMap(MOVING, applyAll(MOVING, [stop]), 0);
   const declarations = [declared(MOVING, 0, 1, life(4), 10)];

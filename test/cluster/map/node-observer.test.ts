@@ -59,7 +59,7 @@ test('once n nodes have been heard the groups are created', () => {
   expect(empty.plan(NOW)[0]).toMatchObject({ type: 'create-groups', members: lives(5) });
 });
 
-test('a leader that was held up counts anew how long others are away', () => {
+test("a leader that was stalled restarts its count of the others' downtime", () => {
   const leading = monitor();
   leading.plan(NOW + 100);
   expect(leading.observations(NOW + 100).awakeSinceMs).toBe(NOW);
@@ -73,7 +73,7 @@ test('leases are granted from the k-th node on', () => {
   expect(leases).toEqual([0, 0, 500, 500, 500]);
 });
 
-test('answers to heartbeats that bring no news go by one look at the groups', () => {
+test('replies to routine heartbeats share one examination of the groups', () => {
   let looks = 0;
   const groups = MAP.groups.map((group) => ({
     ...group,
@@ -96,7 +96,7 @@ test('answers to heartbeats that bring no news go by one look at the groups', ()
   expect(looksOf(() => hear(listening, life(2), next + 2, next + 2, { leaving: true }))).toBeGreaterThan(0);
 });
 
-test('an answer to news says what the planner would say at that moment', () => {
+test('a reply to a significant heartbeat reflects the current plan', () => {
   const map = withFirstNodeBack(MAP);
   const complete = firstNodeIsComplete(map, [0, 1], [1, 0], [1, 1], [1, 2]);
   const someReport: fc.Arbitrary<Partial<DataReport>> = fc.oneof(
@@ -133,7 +133,7 @@ test('an answer to news says what the planner would say at that moment', () => {
   );
 });
 
-test('a node that falls silent leaves as a backup after the timeout, as a primary after the leases of the leader before', () => {
+test("a silent replica leaves after the timeout, and a silent primary after the previous leader's leases", () => {
   const listening = monitor();
   hearAll(listening, NOW);
   for (let ms = 100; ms <= 800; ms += 100) {
@@ -157,7 +157,7 @@ test('a node that was late before is waited for longer, and other nodes are not'
   expect(heardAgo(1_200)).toEqual([false, false]);
 });
 
-test('a heartbeat of a life that is over is not answered and changes nothing', () => {
+test('a heartbeat of an earlier incarnation is not answered and changes nothing', () => {
   const listening = monitor();
   hear(listening, life(1));
   hearAnswered(listening, life(1, 2));
@@ -165,7 +165,7 @@ test('a heartbeat of a life that is over is not answered and changes nothing', (
   expect(listening.observations(NOW).nodes.get(life(1).nodeId)?.incarnation).toBe(life(1, 2).incarnation);
 });
 
-test('a life that has not been answered in this term takes the place of no other: it may be over, and was long under way', () => {
+test('an incarnation that is unconfirmed in this term replaces no other, because its heartbeat may be old', () => {
   const listening = monitor();
   const incarnationOf1 = () => listening.observations(NOW).nodes.get(life(1).nodeId)?.incarnation;
   hear(listening, life(1, 2), NOW, 1);
@@ -215,7 +215,7 @@ test('a new epoch is observed afresh', () => {
   expect(listening.observations(NOW + 500).mapIndex).toBe(12);
 });
 
-test('a primary that never lets go, asked with every heartbeat, does not keep learners of other groups from coming in sync', () => {
+test('a primary that never releases its group does not keep the learners of other groups from getting in sync', () => {
   const map = withFirstNodeBack(MAP);
   // Complete at a data position of group 0, where n4 acts for it, and at a parity position of group 1.
   const reports: Readonly<Record<number, Partial<DataReport>>> = {

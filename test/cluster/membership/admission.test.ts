@@ -17,7 +17,7 @@ test('alone, a first member waits and knows who is missing', () => {
   });
 });
 
-test('a majority of the first members founds the cluster, each under the raft id of its place by name', () => {
+test('a majority of the founders founds the cluster, with Raft ids in the order of their names', () => {
   const [n1, n2, n3] = [nodeIdentity('n1'), nodeIdentity('n2'), nodeIdentity('n3')];
   expect(decideAdmission(n3, THREE, [answer(n1)])).toEqual({ type: 'found', raftId: 3 });
   expect(decideAdmission(n1, founders('n3', 'n2', 'n1'), [answer(n2), answer(n3)])).toEqual({
@@ -64,7 +64,7 @@ test('its own answer, by way of another address, is not a second node', () => {
   expect(decideAdmission(self, THREE, [answer({ ...self })])).toMatchObject({ type: 'wait', up: 1 });
 });
 
-test('a peer that must not be listened to ends the search', () => {
+test('a peer that must be rejected ends the search', () => {
   const ours = nodeIdentity('n1', { clusterId: CLUSTER });
   const admission = decideAdmission(ours, THREE, [answer(nodeIdentity('n2', { clusterId: OTHER_CLUSTER }))]);
   expect(admission).toMatchObject({ type: 'refused', refusal: { code: 'WRONG_CLUSTER' } });

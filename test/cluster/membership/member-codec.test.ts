@@ -82,7 +82,7 @@ test('a later format is refused by number', () => {
   expect(() => decodeMembers(Uint8Array.of(9))).toThrow('list of nodes of format 9, this version reads 1 to 8');
 });
 
-test('until the cluster goes on to a second version, the list has the form that the first release reads', () => {
+test('the list keeps the format of the first release until the cluster version rises', () => {
   const format = (version: number): number | undefined => encodeMembers({ ...NO_MEMBERS, version })[0];
   expect([format(1), format(2)]).toEqual([3, 4]);
 });

@@ -31,7 +31,7 @@ test('a later founding has no effect', () => {
   expect(later).toBe(FOUNDED);
 });
 
-test('a member tells new addresses; a raft id that is not listed, or has another name, changes nothing', () => {
+test('a member announces new addresses, and an unlisted or misnamed Raft id changes nothing', () => {
   const moved = { ...member(2), clientAddress: '10.0.0.1:7101' };
   const after = applyMemberCommand(FOUNDED, { type: 'update', member: moved });
   expect(memberByRaftId(after, 2)).toEqual(moved);
@@ -75,7 +75,7 @@ test('members are the same when every field is', () => {
   expect(sameMember(member(1, 'n'), member(2, 'n'))).toBe(false);
 });
 
-test('whatever is applied, the list ascends, the next raft id does not go back, and the cluster keeps its id', () => {
+test('the list stays sorted, the next Raft id never decreases, and the cluster keeps its id', () => {
   fc.assert(
     fc.property(fc.array(someCommand, { maxLength: 12 }), (commands) => {
       let members = NO_MEMBERS;

@@ -88,7 +88,7 @@ describe('promotion', () => {
   });
 });
 
-describe('a voter that is away for too long (I16)', () => {
+describe('a voter that is down for too long (I16)', () => {
   const WAIT_MS = 600_000;
   const silent = (raftId: number, silentMs = WAIT_MS) => caughtUp(raftId, { recentlyActive: false, silentMs });
   const votersOf = (count: number) => Array.from({ length: count }, (_, i) => i + 1);
@@ -103,7 +103,7 @@ describe('a voter that is away for too long (I16)', () => {
   const changesOf = (voters: number, observation: MembershipObservation, waitMs = WAIT_MS) =>
     planDemotion(list(voters), observation, waitMs)?.changes;
 
-  test('votes no more, and all of them in one change', () => {
+  test('is demoted, with all others in one change', () => {
     expect(changesOf(6, at(6, [3]))).toEqual([{ type: 'add-learner', id: 3 }]);
     expect(changesOf(5, at(5, [2, 3]))).toEqual([
       { type: 'add-learner', id: 2 },
@@ -123,7 +123,7 @@ describe('a voter that is away for too long (I16)', () => {
     expect(changesOf(4, at(4, [3, 4]))).toEqual([{ type: 'add-learner', id: 3 }]);
   });
 
-  test('gives it to a learner where there are as many votes as there may be', () => {
+  test('passes its vote to a learner if the number of voters is at its maximum', () => {
     const seven = at(MAX_VOTERS, [3], { learners: [8] });
     const observation = { ...seven, progress: [...seven.progress, caughtUp(8)] };
     expect(planPromotion(list(8), observation)).toBeUndefined();

@@ -13,7 +13,7 @@ test('the digest of the first members depends on their names, not on order or ad
   expect(foundersDigest(founders('n1', 'n2'))).not.toBe(foundersDigest(THREE));
 });
 
-test('nodes that found a cluster together listen to each other', () => {
+test('nodes that found a cluster together accept each other', () => {
   expect(refusePeer(nodeIdentity('n1'), nodeIdentity('n2'))).toBeUndefined();
 });
 

@@ -60,7 +60,7 @@ function sharesOf({ groups, k }: ClusterMap, count: number): { readonly data: nu
 const spread = (shares: readonly number[]): number => Math.max(...shares) - Math.min(...shares);
 
 describe('a node that holds less than its share', () => {
-  test('gets places until all hold about the same, and then the planner rests', () => {
+  test('gets positions until all nodes hold about the same, and then the planner stops', () => {
     const grown = settle(newMap(3, 2), 10);
     const { data, all } = sharesOf(grown.map, 10);
     expect(all.toSorted()).toEqual([2, 2, 2, 2, 2, 3, 3, 3, 3, 3]);
@@ -96,7 +96,7 @@ function loadsOf(
   return Object.fromEntries(nodes(count).map((nodeId, i) => [i + 1, { report: { loads: loads(nodeId) } }]));
 }
 
-describe('places that take more memory than others', () => {
+describe('positions that take more memory than others', () => {
   /** Every move is made, until there is none. */
   function settleBytes(count: number, bytesOf: (group: number, position: number) => number, start: ClusterMap) {
     let map = start;
@@ -109,7 +109,7 @@ describe('places that take more memory than others', () => {
     }
   }
 
-  test('count as many as they are heavy, so that nodes hold about the same', () => {
+  test('count by their weight, so that nodes hold about the same', () => {
     // All that one group has in common: its hash tags hold five times as much.
     const bytesOf = (group: number): number => (group === 0 ? 50 : 10);
     const { map } = settleBytes(10, bytesOf, newMap(3, 2, 4));
@@ -119,7 +119,7 @@ describe('places that take more memory than others', () => {
     expect(Math.max(...held) / Math.min(...held)).toBeLessThan(1.25);
   });
 
-  test('move until the planner rests, whatever each holds', () => {
+  test('move until the planner stops, whatever their sizes', () => {
     const some = fc.array(fc.integer({ min: 0, max: 300 }), { minLength: 25, maxLength: 25 });
     fc.assert(
       fc.property(some, fc.integer({ min: 5, max: 11 }), (bytes, count) => {
@@ -130,7 +130,7 @@ describe('places that take more memory than others', () => {
   });
 });
 
-test('people are told why a place moves', () => {
+test('the reason for a move is reported', () => {
   const map = newMap(3, 2);
   const why = (changed: Partial<Observations>, zones: readonly string[] = []): string => {
     const reports = Object.fromEntries(zones.map((zone, i) => [i + 1, { report: { zone } }]));
@@ -153,7 +153,7 @@ function holdersByZone({ groups }: ClusterMap, zones: readonly (string | number)
 }
 
 describe('the holders of a group', () => {
-  test('are spread over the zones before places are spread over the nodes', () => {
+  test('are spread over the zones before positions are spread over the nodes', () => {
     // RS(2, 1) of three nodes, of which two are in one zone; the fourth is alone in its own.
     const zones = ['a', 'a', 'b', 'c'];
     const { map, moves } = settle(newMap(2, 1), 4, zones);
@@ -162,14 +162,14 @@ describe('the holders of a group', () => {
     expect(sharesOf(map, 4).all).toEqual([expect.any(Number), expect.any(Number), 3, 3]);
   });
 
-  test('stay where they are when a move would only spread places more evenly over the nodes', () => {
+  test('stay if a move would only balance the nodes', () => {
     const zones = ['a', 'b', 'c', 'a'];
     const { map } = settle(newMap(2, 1), 4, zones);
     expect(holdersByZone(map, zones)).toEqual([1, 2, 3].map(() => [1, 1, 1]));
     expect(sharesOf(map, 4).all).toEqual([expect.any(Number), 3, 3, expect.any(Number)]);
   });
 
-  test('are as even over the zones as these have nodes, and then the planner rests', () => {
+  test('are as even over the zones as their nodes allow, and then the planner stops', () => {
     const someZones = fc.array(fc.nat({ max: 4 }), { minLength: 5, maxLength: 14 });
     fc.assert(
       fc.property(fc.constantFrom([2, 1], [3, 2], [1, 2]), someZones, ([k = 2, m = 1], zones) => {
@@ -198,7 +198,7 @@ describe('the holders of a group', () => {
     expect(sharesOf(map, 4).all).toEqual([3, 3, 2, 1]);
   });
 
-  test('leave a node that is to be taken out though the zones become less even', () => {
+  test('leave a node that is being removed although the zones become less even', () => {
     const zones = ['a', 'b', 'c', 'a'];
     const command = plan(newMap(2, 1), 4, { emptying: new Set([node(2)]) }, zones);
     expect(command).toMatchObject({ type: 'begin-move', member: life(4) });
@@ -228,7 +228,7 @@ describe('nothing moves', () => {
   });
 });
 
-test('a node can be emptied while the only one outside a group takes another place there', () => {
+test('a node can be drained while the only node outside a group takes another position in it', () => {
   const map = newMap(3, 2);
   const moving = applyAll(map, [{ type: 'begin-move', group: 0, epoch: 1, position: 0, member: life(6) }]);
   for (const now of [map, moving]) {

@@ -26,7 +26,7 @@ const ALIKE = [
   [1, 1, 1],
 ];
 
-describe('a place counts', () => {
+describe('a position counts', () => {
   test('one while it takes about as much memory as the others, or hardly any', () => {
     expect(weightsOf({ bytes: 10 * MIB, processor: 0 }, { bytes: 13 * MIB }, { bytes: 7 * MIB })).toEqual(ALIKE);
     expect(weightsOf({ bytes: 10_000, processor: 0 }, { bytes: 500_000 })).toEqual(ALIKE);
@@ -40,7 +40,7 @@ describe('a place counts', () => {
     expect(rest).toEqual(ALIKE.slice(1));
   });
 
-  test('more if most of the processor time is taken there, within a limit, and as usual where the others are idle', () => {
+  test('more if it takes most of the CPU time, within a limit, and as usual if the others are idle', () => {
     const [first, ...rest] = weightsOf({ bytes: 10 * MIB, processor: 1_000 }, { processor: 900_000 });
     expect(first).toEqual([4, 1, 1]);
     expect(rest).toEqual(ALIKE.slice(1));

@@ -21,13 +21,13 @@ const DEAD = { heardMsAgo: TIMINGS.heartbeatTimeoutMs, leased: false };
 const letGo = (epoch: number) => ({ letGo: [{ group: 0, epoch }] });
 
 describe('a node that is leaving', () => {
-  test('leaves at once where it leads nothing', () => {
+  test('leaves immediately the groups in which it is not a primary', () => {
     const command = planMapChange(ONE, observe(ONE, 5, { 5: LEAVING }));
     expect(command).toEqual({ type: 'remove', group: 0, epoch: 1, member: life(5) });
     expect(planHandOver(ONE, observe(ONE, 5, { 5: LEAVING }), life(5))).toEqual([]);
   });
 
-  test('is asked for what it leads when it has left the others, a group at a time, and leaves when it has let go', () => {
+  test('then releases its partitions one group at a time, and leaves those groups', () => {
     const asBackup = [1, 2].map((group) => ({ type: 'remove', group, epoch: 1, member: life(1) }) as const);
     expect(planMapChange(MAP, observe(MAP, 5, { 1: LEAVING }))).toEqual(asBackup[0]);
     expect(planHandOver(MAP, observe(MAP, 5, { 1: LEAVING }), life(1))).toEqual([]);
@@ -39,7 +39,7 @@ describe('a node that is leaving', () => {
     expect(planMapChange(ONE, done)).toEqual({ type: 'remove', group: 0, epoch: 1, member: life(1) });
   });
 
-  test('is asked for nothing while the leader is new, and serves again if it has let go before', () => {
+  test('releases nothing while the leader is new, and serves again what it had released', () => {
     const isNew = { leadsSinceMs: NOW - 879 };
     expect(planHandOver(ONE, observe(ONE, 5, { 1: LEAVING }, isNew), life(1))).toEqual([]);
     const done = observe(ONE, 5, { 1: { report: { leaving: true, ...letGo(1) } } }, isNew);
@@ -70,11 +70,11 @@ describe('a node that is leaving', () => {
     ['another one leaves as well', WITHOUT_1, { 2: LEAVING, 3: LEAVING }, life(2), true],
     ['the others are only away, and may be on their way back', WITHOUT_1_2, { 3: LEAVING, 2: DEAD }, life(3), false],
     ['it can leave', ONE, { 1: LEAVING, 2: LEAVING }, life(1), false],
-  ])('waits for nobody where all are stopped together: %s', (_, map, changes, member, expected) => {
+  ])('waits for no other node if all stop together: %s', (_, map, changes, member, expected) => {
     expect(isStoppedWithOthers(map, observe(map, 5, { 1: DEAD, ...changes }), member)).toBe(expected);
   });
 
-  test('of an earlier life says nothing of the life that is in sync', () => {
+  test('as an earlier incarnation does not affect the one that is in sync', () => {
     expect(planMapChange(ONE, observe(ONE, 5, { 5: { incarnation: 2, ...LEAVING } }))).toMatchObject({
       type: 'remove',
       member: life(5),
@@ -95,7 +95,7 @@ describe('a holder that is back', () => {
   const says = (report: object) =>
     observe(JOINING_1, 5, { 1: { incarnation: 2 }, 4: { report: { declarations, ...report } } });
 
-  test('comes in sync when who acts for it has let go, which it is asked for as soon as it has declared it', () => {
+  test('gets in sync when its acting primary has released the partition, which is requested with the declaration', () => {
     expect(planHandOver(JOINING_1, observe(JOINING_1, 5, { 1: { incarnation: 2 } }), life(4))).toEqual([]);
     expect(planHandOver(JOINING_1, says({}), life(4))).toEqual([{ group: 0, epoch: 2 }]);
     expect(planHandOver(JOINING_1, says({}), life(5))).toEqual([]);
@@ -103,17 +103,17 @@ describe('a holder that is back', () => {
     expect(planMapChange(JOINING_1, says(letGo(2)))).toMatchObject({ type: 'promote', member: life(1, 2) });
   });
 
-  test('whose stream has broken meanwhile stays out; letting go is answered all the same', () => {
+  test('whose stream has broken meanwhile stays out, and the release is still answered', () => {
     const broken = { ...letGo(2), brokenJoins: [{ group: 0, joinIndex: 10 }] };
     expect(planMapChange(JOINING_1, says(broken))).toEqual({ type: 'renew', group: 0, epoch: 2 });
   });
 
-  test('comes back under a new leader as well: nobody leaves', () => {
+  test('also returns under a new leader, because no member leaves', () => {
     const observed = { ...says({}), leadsSinceMs: NOW - 10 };
     expect(planHandOver(JOINING_1, observed, life(4))).toEqual([{ group: 0, epoch: 2 }]);
   });
 
-  test('takes its partitions over one after the other, and comes in sync elsewhere while nothing else is under way', () => {
+  test('takes over its partitions one at a time, and gets in sync elsewhere while no other change is in flight', () => {
     // n1 is complete at data positions of groups 0 and 3, where n4 and n2 act for it, and at a parity position of group 1.
     const map = withFirstNodeBack(MAP);
     const says = (...places: readonly (readonly [group: number, position: number])[]) => {

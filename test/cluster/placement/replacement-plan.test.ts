@@ -51,7 +51,7 @@ const replaced = (group: number, by: number, holder = 3, epoch = 2): MapCommand 
   by: node(by),
 });
 
-describe('somebody else gets the place of a holder', () => {
+describe('another node gets the position of a holder', () => {
   test('that was taken out of the cluster', () => {
     expect(plan(OUT, 0, 6, GONE, [3])).toEqual(replaced(0, 6));
     expect(planMapChange(OUT, observe(OUT, 6, GONE, { members: without(6, 3) }))).toEqual(replaced(0, 6));
@@ -69,7 +69,7 @@ describe('somebody else gets the place of a holder', () => {
     expect(plan(OUT, 0, 6, { 3: silentFor(MINUTES_10) }, [])).toBeUndefined();
   });
 
-  test('that this leader has never heard, counted from when it began to lead', () => {
+  test('that this leader has never heard from, counted from its election', () => {
     const since = (leadsSinceMs: number) => ({ members: nodes(6), replaceAfterMs: MINUTES_10, leadsSinceMs });
     const planned = (leadsSinceMs: number) =>
       planReplacement(OUT, groupOf(OUT), observe(OUT, 6, GONE, since(leadsSinceMs)));
@@ -102,14 +102,14 @@ describe('somebody else gets the place of a holder', () => {
     expect(planMapChange(joining, observe(joining, 6, second, { members }))).toMatchObject({ type: 'stop-joining' });
   });
 
-  test('if it is up, belongs to the cluster, and is not about to stop', () => {
+  test('if it is up, is a member, and is not stopping', () => {
     expect(plan(OUT, 0, 7, { ...GONE, 6: { report: { leaving: true } } }, [3])).toEqual(replaced(0, 7));
     expect(plan(OUT, 0, 6, { ...GONE, 6: { heardMsAgo: TIMINGS.heartbeatTimeoutMs } }, [3])).toBeUndefined();
     expect(plan(OUT, 0, 6, GONE, [3, 6])).toBeUndefined();
   });
 });
 
-test('who was replaced holds nothing when it is back: it changes nothing', () => {
+test('and the replaced node holds nothing when it returns', () => {
   const replacedBy6 = applyAll(
     OUT,
     OUT.groups.map(({ id }) => replaced(id, 6)),
@@ -143,18 +143,18 @@ function without3(map: ClusterMap): ClusterMap {
   );
 }
 
-describe('the places of a node that is gone', () => {
-  test('are shared by the others, of whom none is idle', () => {
+describe('the positions of a node that is gone', () => {
+  test('are shared by all other nodes', () => {
     const map = replaceAll(without3(WIDE), 7, GONE, [3]);
     expect(placesOfAll(map)).toEqual({ n1: 6, n2: 6, n4: 6, n5: 6, n6: 6, n7: 5 });
     expect(map.groups.every(({ holders }) => new Set(holders).size === 5)).toBe(true);
   });
 
-  test('go to who holds fewest first', () => {
+  test('go first to the node that holds the fewest', () => {
     expect(placesOfAll(replaceAll(OUT, 7, GONE, [3]))).toEqual({ n1: 5, n2: 5, n4: 5, n5: 5, n6: 3, n7: 2 });
   });
 
-  test('never to a node that has no room for one more', () => {
+  test('never go to a node without memory for another', () => {
     const full = { report: { mostPlaces: 5 } };
     const few = { ...GONE, 1: full, 2: full, 4: full, 5: full, 6: { report: { mostPlaces: 7 } }, 7: full };
     const map = replaceAll(without3(WIDE), 7, few, [3]);
@@ -162,12 +162,12 @@ describe('the places of a node that is gone', () => {
     expect(placesOfAll(replaceAll(map, 7, few, [3]))).toEqual(placesOfAll(map));
   });
 
-  test('nor to one that says that what it has does not fit', () => {
+  test('never go to a node that reports that its share does not fit', () => {
     const short = { ...GONE, 6: { report: { refillPaused: true } } };
     expect(placesOfAll(replaceAll(OUT, 7, short, [3]))).toEqual({ n1: 5, n2: 5, n4: 5, n5: 5, n7: 5 });
   });
 
-  test('go to the zone that has fewest holders of the group, whoever holds fewest places', () => {
+  test('go to the zone with the fewest holders of the group, whatever the nodes hold', () => {
     // n1, n4 and n7 are in one zone, n2, n5 and n6 in another; n3 was alone.
     const zones = { 1: 'a', 2: 'b', 4: 'a', 5: 'b', 6: 'b', 7: 'a' };
     const changes = Object.fromEntries(Object.entries(zones).map(([number, zone]) => [number, { report: { zone } }]));
@@ -189,8 +189,8 @@ describe('the places of a node that is gone', () => {
   });
 });
 
-describe('below the cluster version that counts places', () => {
-  test('who has begun to take the places of a node takes the rest, and none of another node', () => {
+describe('below the cluster version that counts positions', () => {
+  test('a spare that has begun to replace a node takes its other positions, and none of another node', () => {
     const begun = applyAll(OUT, [{ type: 'replace-holder', group: 0, epoch: 2, holder: node(3), by: node(7) }]);
     expect(plan(begun, 1, 7, GONE, [3], 0, 1)).toEqual(replaced(1, 7));
 
@@ -200,7 +200,7 @@ describe('below the cluster version that counts places', () => {
     expect(plan(isolated, 1, 5, { ...GONE, 4: { incarnation: 0 } }, [3, 4], 0, 1)).toBeUndefined();
   });
 
-  test('where two nodes are gone, a spare takes the places of one of them, though all groups are planned at once', () => {
+  test('a spare replaces only one of two missing nodes, although all groups are planned together', () => {
     let map = applyAll(
       OUT,
       OUT.groups.map(({ id }) => ({ type: 'remove', group: id, epoch: 2, member: life(4) }) as const),
@@ -217,7 +217,7 @@ describe('below the cluster version that counts places', () => {
     expect(takenBy(6)).toEqual(MAP.groups.map(() => node(3)));
   });
 
-  test('a spare that has taken all places of a node holds what that one held: each position once', () => {
+  test('a spare that has replaced a node holds each of its positions once', () => {
     let map = OUT;
     for (const { id } of MAP.groups) {
       const command = plan(map, id, 7, GONE, [3], 0, 1);
@@ -230,7 +230,7 @@ describe('below the cluster version that counts places', () => {
     expect(positionsOf(map, 7)).toEqual([-1, -1, -1, -1, -1]);
   });
 
-  test('nobody who holds anything gets more', () => {
+  test('a node that holds positions gets no more', () => {
     expect(plan(without3(WIDE), 2, 7, GONE, [3], 0, 1)).toBeUndefined();
   });
 });

@@ -11,7 +11,7 @@ import { someUserCommand, someUsers, user } from '../some-users.js';
 describeFormat('a list of users', { some: someUsers, encode: encodeUsers, decode: decodeUsers });
 describeFormat('a user command', { some: someUserCommand, encode: encodeUserCommand, decode: decodeUserCommand });
 
-test('what cannot be is refused by name', () => {
+test('an invalid field is refused by name', () => {
   const bytes = encodeUserCommand({ type: 'set-user', user: user('ann') });
   expect(() => decodeUserCommand(bytes.with(0, 2))).toThrow('not a user command');
   expect(() => decodeUserCommand(bytes.with(1, 3))).toThrow('format 3');

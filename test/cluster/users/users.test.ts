@@ -29,15 +29,15 @@ test('roles contain each other, and prefixes say which keys are meant', () => {
   expect(keys.filter((key) => mayUseKey(ANN, bytes(key)))).toEqual(keys);
 });
 
-describe('somebody is always in charge', () => {
-  test('so the first user is an admin whom nobody has to know a certificate of', () => {
+describe('there is always an admin', () => {
+  test('so the first user is an admin that needs no certificate', () => {
     const refused = 'the first user must be an admin with a password';
     expect(() => changed(NO_USERS, { name: 'app', role: 'write', password: replace })).toThrow(refused);
     expect(() => changed(NO_USERS, { name: 'ann', role: 'admin', password: none })).toThrow(refused);
     expect(changed(NO_USERS, { name: 'ann', role: 'admin', password: replace })).toHaveLength(1);
   });
 
-  test('and it may be everybody, so that a running cluster gets users without a client that is refused', () => {
+  test('and it may be the default user, so that a running cluster gets users without refusing a client', () => {
     const open = changed(NO_USERS, { name: 'default', role: 'admin', password: none });
     expect(open).toMatchObject([{ name: 'default', needsNoPassword: true, passwords: [] }]);
     const both = changed(open, { name: 'ann', role: 'admin', password: replace });
@@ -90,7 +90,7 @@ describe('a change', () => {
     expect(() => changed([ANN], change)).toThrow(message);
   });
 
-  test('beyond the bounds is refused with the way out', () => {
+  test('beyond the limits is refused with a remedy', () => {
     const passwords = Array.from({ length: LIMITS.maxUserPasswords }, () => somePassword());
     const add: UserChange = { name: 'ann', password: { ...replace, type: 'add' } };
     expect(() => changed([user('ann', { passwords })], add)).toThrow('set one that replaces them');

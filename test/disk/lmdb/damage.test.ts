@@ -87,7 +87,7 @@ describe('a database file', () => {
     ['is missing while its folder is there', () => rmSync(file), /has no data\.mdb/],
     ['is all zeros', () => writeFileSync(file, new Uint8Array(200_000)), /no lmdb meta page at byte 0/],
     ['is something else', () => writeFileSync(file, 'x'.repeat(50_000)), /no lmdb meta page at byte 0/],
-  ])('that %s is refused with the way out', async (_what, damage, reason) => {
+  ])('that %s is refused with a remedy', async (_what, damage, reason) => {
     damage();
     const message = await refusal('DATA_CORRUPT');
     expect(message).toMatch(reason);
@@ -155,7 +155,7 @@ describe('a database', () => {
     expect(await refusal('DATA_CORRUPT')).toMatch(reason);
   });
 
-  test("is nobody's when it is refused", async () => {
+  test("is unlocked when it is refused", async () => {
     await edit((it) => it.removeSync(records.entryKey(33)));
     await refusal('DATA_CORRUPT');
     expect(readdirSync(folder)).toEqual(['log']);
@@ -184,7 +184,7 @@ describe('a folder', () => {
     expect(readdirSync(folder)).toEqual(['log']);
   });
 
-  test('whose log was removed on purpose begins anew', async () => {
+  test('whose log was removed on purpose starts empty', async () => {
     rmSync(join(folder, 'log'), { recursive: true });
     const { log, close } = await openRaftLog({ folder, maxTailBytes, journalBytes });
     expect([log.lastIndex(), log.identity()]).toEqual([0, undefined]);

@@ -91,7 +91,7 @@ test('a claim that cannot be taken back is a typed error of closing, and does no
   await (await openRaftLog(options)).close();
 });
 
-test('two claims of one process are told apart', async () => {
+test('two claims of one process are distinguished', async () => {
   const release = await claimFolder(folder);
   await expect(claimFolder(folder)).rejects.toMatchObject({
     message: expect.stringContaining('already open in this process') as string,

@@ -4,7 +4,7 @@ import type { JoinAnswer } from '../../../src/actors/control/ports.js';
 import type { RaftId } from '../../../src/base/ids.js';
 import { CLUSTER, nodeIdentity } from '../../cluster/some-members.js';
 
-test('a speaker is taken as it is', () => {
+test('a valid identity is accepted unchanged', () => {
   const other = nodeIdentity('n1', { raftId: 4, clusterId: CLUSTER });
   expect(readNodeIdentity({ ...other })).toEqual(other);
 });

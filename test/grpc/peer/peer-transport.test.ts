@@ -148,7 +148,7 @@ describe.each([
     expect(of('append')).toEqual([append(Uint8Array.of(7)), append(Uint8Array.of(8))]);
   });
 
-  test('messages to somebody unknown, or not connected, are dropped: Raft sends again', async () => {
+  test('messages to an unknown or unconnected peer are dropped, because Raft resends them', async () => {
     const { one, two } = await connectedPair();
     one.transport.send([{ ...heartbeat(1), to: 9 }, heartbeat(2)]);
     await waitFor('the other one has arrived', () => two.received.length === 1);
@@ -264,7 +264,7 @@ describe.each([
     expect(two.control).toEqual([]);
   });
 
-  test('a peer that is somebody else than expected is not connected to', async () => {
+  test('a peer with an unexpected identity is not connected', async () => {
     const [one, two] = [new Peer(1), new Peer(2)];
     const address = await two.listen();
     one.transport.setPeers([{ ...address, raftId: 3 }]);
@@ -273,7 +273,7 @@ describe.each([
     expect([one.connections, one.refusals, two.received]).toEqual([0, [], []]);
   });
 
-  test('the refusal of a peer is told once, however often it is tried', async () => {
+  test("a peer's refusal is reported once, however often it is retried", async () => {
     const [one, two] = [new Peer(1), new Peer(2)];
     two.refuses = new DcacheError('WRONG_CLUSTER', 'n1 belongs elsewhere');
     one.transport.setPeers([await two.listen()]);
@@ -285,7 +285,7 @@ describe.each([
     await connected(one);
   });
 
-  test('a peer that was listened to, and is not any more, is told with its next message', async () => {
+  test('a peer that is no longer accepted learns that with its next message', async () => {
     const { one, two } = await connectedPair();
     one.transport.send([heartbeat(1)]);
     await waitFor('the first message has arrived', () => two.received.length === 1);
@@ -296,7 +296,7 @@ describe.each([
     expect(two.received).toEqual([heartbeat(1)]);
   });
 
-  test('a connection that broke is told, and made again when the peer is back', async () => {
+  test('a broken connection is reported, and restored when the peer is back', async () => {
     const { one, two, address } = await connectedPair();
     await two.stopListening();
     await waitFor('it is noticed', () => one.unreachable.includes(2));
@@ -319,14 +319,14 @@ describe.each([
     return { one, two, here, there: address.controlAddress };
   }
 
-  test('a peer that greets is connected to at once, however long the pause would be', async () => {
+  test('a peer that sends a handshake is dialled immediately, whatever the backoff', async () => {
     const { one, two, here, there } = await patient();
     await two.listen(there);
     await two.transport.hello(here, 5_000);
     await connected(one);
   });
 
-  test('greetings of one life of a peer cut one pause short, not every one', async () => {
+  test('the handshakes of one incarnation cut only one backoff short', async () => {
     const { one, two, here } = await patient();
     for (let i = 0; i < 5; i++) await two.transport.hello(here, 5_000);
     await waitFor('another attempt has failed', () => one.unreachable.length >= 2);
@@ -334,7 +334,7 @@ describe.each([
     expect(one.unreachable).toEqual([2, 2]);
   });
 
-  test('a greeting that is refused cuts nothing short', async () => {
+  test('a refused handshake does not cut the backoff short', async () => {
     const { one, two, here, there } = await patient();
     one.refuses = new DcacheError('NOT_A_MEMBER', 'n2 was removed');
     await two.listen(there);
@@ -362,13 +362,13 @@ describe.each([
     await waitFor('it arrives there', () => moved.received.length === 1);
   });
 
-  test('a greeting tells who is there', async () => {
+  test("a handshake returns the peer's identity", async () => {
     const [one, two] = [new Peer(1), new Peer(2)];
     const { controlAddress } = await two.listen();
     expect(await one.transport.hello(controlAddress, 5_000)).toMatchObject({ nodeId: 'n2', raftId: 2 });
   });
 
-  test('a greeting that is refused brings the reason', async () => {
+  test('a refused handshake returns the reason', async () => {
     const [one, two] = [new Peer(1), new Peer(2)];
     two.refuses = new DcacheError('CONFIG_INVALID', 'different lists');
     const { controlAddress } = await two.listen();
@@ -376,7 +376,7 @@ describe.each([
     await expect(greeting).rejects.toMatchObject({ code: 'CONFIG_INVALID', message: 'different lists' });
   });
 
-  test('nobody there is no refusal', async () => {
+  test('a closed port is not a refusal', async () => {
     const [one, two] = [new Peer(1), new Peer(2)];
     const { controlAddress } = await two.listen();
     await two.stopListening();

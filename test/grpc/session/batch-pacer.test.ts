@@ -15,7 +15,7 @@ function send(requests: number): number[] {
   return Array.from({ length: requests }, () => pacer.add());
 }
 
-test('the first request leaves at once, and one of another turn while it is under way', () => {
+test('the first request is sent immediately, and so is one of another iteration while it is in flight', () => {
   expect(pacer.mayLeave(1)).toBe(true);
   send(1);
   expect(pacer.mayLeave(1)).toBe(true);
@@ -28,7 +28,7 @@ test('fewer than are unanswered wait until as many are answered', () => {
   expect(pacer.mayLeave(2)).toBe(true);
 });
 
-test('nobody waits longer than the limit, and is told of it once', () => {
+test('no request waits longer than the limit, and the callback runs once', () => {
   send(4);
   expect([pacer.mayLeave(1), pacer.mayLeave(2)]).toEqual([false, false]);
   vi.advanceTimersByTime(HOLD_MS - 1);
@@ -37,7 +37,7 @@ test('nobody waits longer than the limit, and is told of it once', () => {
   expect(due).toBe(1);
 });
 
-test('slow requests of earlier batches hold nobody up', () => {
+test('slow requests of earlier batches delay no others', () => {
   send(100);
   const [quick = 0] = send(1);
   expect(pacer.mayLeave(1)).toBe(true);

@@ -53,7 +53,7 @@ test('a write that was rejected when it was decided arrives as an error', () => 
   expect(() => readReply(wire)).toThrow(expect.objectContaining({ code: 'VALUE_TOO_LARGE', message: 'too large' }));
 });
 
-test('what a later version might send is not taken for something else', () => {
+test('a message of a later version is not mistaken for a known one', () => {
   expect(() => readRequest(undefined)).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }));
   expect(() => readReply(undefined)).toThrow(expect.objectContaining({ code: 'OUTCOME_UNKNOWN' }));
   const later = { $case: 'error' as const, value: { code: 'NOT_INVENTED_YET', message: 'why' } };
@@ -79,7 +79,7 @@ test('a scan without a limit gets the default page', () => {
   expect(readRequest({ $case: 'scan', value })).toMatchObject({ limit: LIMITS.defaultScanPage });
 });
 
-test('a time to wait is the default when none is given, and bounded', () => {
+test('a timeout has a default and a maximum', () => {
   expect(requestTimeout(0)).toBe(LIMITS.defaultRequestTimeoutMs);
   expect(requestTimeout(250)).toBe(250);
   expect(requestTimeout(2 ** 32 - 1)).toBe(LIMITS.maxRequestTimeoutMs);

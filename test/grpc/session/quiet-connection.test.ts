@@ -43,7 +43,7 @@ afterEach(async () => {
 const set = (): Promise<KvReply> => client.execute(SET, 10_000, false);
 const sleepForAnHour = (): unknown => vi.setSystemTime(Date.now() + 3_600_000);
 
-test('a write goes over a new one where the old one was forgotten without a word', async () => {
+test('a write uses a new connection if the old one was dropped silently', async () => {
   await set();
   for (const link of links) link.unpipe().resume();
   sleepForAnHour();
@@ -51,7 +51,7 @@ test('a write goes over a new one where the old one was forgotten without a word
   expect(links).toHaveLength(4);
 });
 
-test('a write goes over the old one where it still stands', async () => {
+test('a write uses the old connection if it is still open', async () => {
   await set();
   sleepForAnHour();
   expect(await set()).toEqual(DONE);

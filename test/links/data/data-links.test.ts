@@ -28,7 +28,7 @@ async function linkedPair(timings = FAST): Promise<{ a: LinkPeer; b: LinkPeer }>
   return { a, b };
 }
 
-test('a connection is told at both ends, each of which learns the process life of the other', async () => {
+test("both ends report a connection, and learn each other's incarnation", async () => {
   const { a, b } = await linkedPair();
   expect(a.links.connectedTo(b.self.nodeId)).toBe(22);
   expect(a.events).toEqual(['connected n2/22']);
@@ -58,7 +58,7 @@ test('an entry arrives intact although its log has given its buffer back before 
   expect(a.buffers.idleBytes).toBeGreaterThan(0);
 });
 
-test('all messages of a turn travel in one frame and arrive together', async () => {
+test('all messages of an iteration travel in one frame and arrive together', async () => {
   const { a, b } = await linkedPair();
   for (let index = 1; index <= 100; index++) a.links.send(b.self.nodeId, append(index));
   await waitFor('all have arrived', () => b.received.length === 100);
@@ -79,7 +79,7 @@ test('messages above the size of a frame have frames of their own', async () => 
   expect(equal).toEqual(large.map(() => true));
 });
 
-test('what comes in fast leaves every turn of the event loop to others as well', async () => {
+test('fast input leaves time in every event-loop iteration for other work', async () => {
   const { a, b } = await linkedPair();
   const count = 40;
   const perTurn = [0];
@@ -110,7 +110,7 @@ test('both directions between two nodes are connections of their own', async () 
   expect([a.indexes, b.indexes]).toEqual([[2], [1]]);
 });
 
-test('a peer that restarts is spoken to again under its new incarnation', async () => {
+test('a peer that restarts is reached again under its new incarnation', async () => {
   const { a, b } = await linkedPair();
   const { nodeId: id } = b.self;
   await b.links.close();
@@ -126,7 +126,7 @@ test('a peer that restarts is spoken to again under its new incarnation', async 
   expect(reborn.indexes).toEqual([2]);
 });
 
-test('a peer that connects is connected to at once, however long the pause would be', async () => {
+test('a peer that connects is dialled immediately, whatever the backoff', async () => {
   const [port = 0] = await freePorts(1);
   const a = await LinkPeer.open(linkSelf('n1', 11), PATIENT);
   const address = `127.0.0.1:${port}`;
@@ -137,7 +137,7 @@ test('a peer that connects is connected to at once, however long the pause would
   await waitFor('n1 hears n2', () => b.links.connectedTo(a.self.nodeId) === 11);
 });
 
-test('a pause is cut short once for a life of a peer, so that ends that fail do not drive each other on', async () => {
+test('a backoff is cut short once per incarnation, so that failing ends do not trigger each other', async () => {
   const [dead = 0] = await freePorts(1);
   // An attempt starts as the handshake is accepted, but fails later, so only the number of starts is exact.
   const dial = vi.spyOn(Link, 'dial');
@@ -164,7 +164,7 @@ test('a pause is cut short once for a life of a peer, so that ends that fail do 
   expect(attempts()).toBe(3);
 });
 
-test('a peer that restarts is heard again, which is told as its end was', async () => {
+test('the reconnection of a restarted peer is reported, like its disconnection', async () => {
   const { a, b } = await linkedPair();
   const { dataAddress } = a.address;
   await a.links.close();
@@ -174,7 +174,7 @@ test('a peer that restarts is heard again, which is told as its end was', async 
   expect(b.events).toEqual(['incoming n1/11', 'incoming n1/11', 'incoming n1/12']);
 });
 
-test('a second connection of a node takes the place of the first', async () => {
+test('a second connection of a node replaces the first', async () => {
   const { a, b } = await linkedPair(PATIENT);
   const twin = await LinkPeer.open(linkSelf('n2', 23));
   a.links.send(b.self.nodeId, append(1));
@@ -202,7 +202,7 @@ test('a peer that is not wanted any more is disconnected either way, others are 
   expect(c.events).toHaveLength(2);
 });
 
-test('a peer under a new address is heard there', async () => {
+test('a peer is reached at its new address', async () => {
   const { b } = await linkedPair();
   const moved = await LinkPeer.open(linkSelf('n1', 12));
   b.links.setPeers([moved.address]);
@@ -237,7 +237,7 @@ test('traffic is counted at both ends', async () => {
   expect(count(b, 'received')[1]).toBeGreaterThan(10_000);
 });
 
-test('after close the handler hears nothing, and the port is free', async () => {
+test('after close the handler gets no calls, and the port is free', async () => {
   const { a, b } = await linkedPair();
   const { port } = b.links;
   const { address } = b;

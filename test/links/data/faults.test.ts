@@ -115,7 +115,7 @@ describe('wrong bytes', () => {
     expect(a.counted('dataLinkFaults')).toEqual({ malformed: 2 });
   });
 
-  test('whoever hears has nothing to say but its greeting', async () => {
+  test('the receiving end sends nothing but its handshake', async () => {
     const a = await LinkPeer.open(linkSelf('n1'));
     for (const frame of [handshakeFrame(linkSelf('n2', 22), N1), frameOf(append(1))]) {
       const end = await greeted(a);
@@ -141,21 +141,21 @@ describe('wrong bytes', () => {
 describe('silence', () => {
   const QUICK = { ...FAST, keepaliveMs: 10 };
 
-  test('a stranger that says nothing is hung up on', async () => {
+  test('an unknown peer that sends nothing is disconnected', async () => {
     const a = await LinkPeer.open(linkSelf('n1'), { ...QUICK, greetingMs: 60 });
     const end = HandEnd.dial(a.address);
     await waitFor('the connection ends', () => end.closed);
     expect(a.counted('dataLinkFaults')).toEqual({ silent: 1 });
   });
 
-  test('a peer that sends no pings is given up where it is spoken to', async () => {
+  test('a peer that sends no pings is disconnected by the sending end', async () => {
     const a = await LinkPeer.open(linkSelf('n1'), QUICK);
     const end = await greeted(a);
     await waitFor('the connection ends', () => end.closed);
     expect(a.events).toEqual(['connected n2/22', 'disconnected n2/22']);
   });
 
-  test('a peer that answers no pings is given up where it is heard', async () => {
+  test('a peer that answers no pings is disconnected by the receiving end', async () => {
     const a = await LinkPeer.open(linkSelf('n1'), QUICK);
     const end = await (await HandSpeaker.open(a)).next();
     await waitFor('it is given up', () => a.events.length >= 2);
@@ -183,7 +183,7 @@ describe('silence', () => {
     await waitFor('the peer is responsive', () => a.links.isResponsive(N2));
   });
 
-  test('an idle link between two that live stays', async () => {
+  test('an idle link between two live nodes stays open', async () => {
     const a = await LinkPeer.open(linkSelf('n1'), QUICK);
     const b = await LinkPeer.open(linkSelf('n2', 22), QUICK);
     a.links.setPeers([b.address]);

@@ -9,7 +9,7 @@ function recordAt(clock: { nowMs: number }) {
   return { logger, record: new LinkRecord(logger, NULL_METRICS, () => clock.nowMs) };
 }
 
-test('a subject is warned of once a minute, and the next line tells how many were withheld', () => {
+test('a subject is logged once a minute, and the next line has the number of suppressed ones', () => {
   const clock = { nowMs: 0 };
   const { logger, record } = recordAt(clock);
   for (const nowMs of [0, 10, 59_999, 60_000, 60_001, 200_000]) {

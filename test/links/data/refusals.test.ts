@@ -36,7 +36,7 @@ test('a refusal does not disturb other links', async () => {
   expect(b.events).toEqual(['connected n1/1']);
 });
 
-test('a node that has not been founded refuses without a word in the log, and links once it is', async () => {
+test('a node without a cluster refuses silently, and links once it is founded', async () => {
   let clusterId = '';
   const a = await LinkPeer.open(linkSelf('n1'));
   const b = await LinkPeer.open({ ...linkSelf('n2', 22), clusterId: () => clusterId });
@@ -47,7 +47,7 @@ test('a node that has not been founded refuses without a word in the log, and li
   expect([...a.warnings, ...b.warnings]).toEqual([]);
 });
 
-test('the end that makes a connection refuses a node that takes it for another', async () => {
+test('the dialling end refuses a node that mistakes it for another', async () => {
   const a = await LinkPeer.open(linkSelf('n1'));
   const b = await HandServer.open((end) => end.socket.write(handshakeFrame(linkSelf('n4'), nodeId('n1'))));
   a.links.setPeers([b.peer('n2')]);
@@ -63,7 +63,7 @@ function ofNextVersion(frame: Uint8Array): Uint8Array {
   return frame;
 }
 
-test('a node that speaks another version is told so', async () => {
+test('a node with another protocol version gets a refusal that says so', async () => {
   const a = await LinkPeer.open(linkSelf('n1'));
   const later = HandEnd.dial(a.address);
   later.socket.write(ofNextVersion(handshakeFrame(linkSelf('n2'), nodeId('n1'))));
@@ -89,7 +89,7 @@ test('a refusal by another version is understood', async () => {
   expect(a.warnings).toEqual(['a data link was refused: n2 speaks version 3']);
 });
 
-test('a greeting that is none is a fault', async () => {
+test('an invalid handshake is a fault', async () => {
   const a = await LinkPeer.open(linkSelf('n1'));
   const end = HandEnd.dial(a.address);
   const frame = new Uint8Array(16 + 8);

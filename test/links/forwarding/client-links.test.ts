@@ -65,7 +65,7 @@ async function ask(link: RpcClient | LinkEnd, request: KvRequest): Promise<KvRep
   return new Promise((onReply, onFailure) => link.ask(request, 10_000, { onReply, onFailure }));
 }
 
-test('requests are looked at one by one', async () => {
+test('requests are checked one by one', async () => {
   const link = await dial();
   await expect(ask(link, GET)).rejects.toMatchObject({ code: 'NOT_AUTHENTICATED' });
   access.setUsers([ROOT, anonymous('read', 'a')]);
@@ -75,7 +75,7 @@ test('requests are looked at one by one', async () => {
   if (!('type' in link)) link.close();
 });
 
-test('a user comes in with its password, with no other, and has to come again when it is gone', async () => {
+test('a user logs in only with its password, and must reconnect when that is removed', async () => {
   expect(await dial({ user: 'root', password: 'wrong' })).toMatchObject({ type: 'refused' });
   const link = await dial({ user: 'root', password: 'right' });
   expect(await ask(link, GET)).toMatchObject({ version: 7 });
@@ -83,7 +83,7 @@ test('a user comes in with its password, with no other, and has to come again wh
   await expect(ask(link, GET)).rejects.toMatchObject({ code: 'SHUTTING_DOWN' });
 });
 
-test('another cluster is told so', async () => {
+test('a client of another cluster gets a refusal that says so', async () => {
   expect(await dial({}, 'd'.repeat(32))).toMatchObject({ type: 'refused' });
 });
 
@@ -91,7 +91,7 @@ test.each([
   ['a frame that is no greeting', Buffer.from(emptyFrame('ping').fill(0, 12))],
   ['requests before a greeting', Buffer.from(emptyFrame('requests'))],
   ['the first byte and nothing else that is right', Buffer.alloc(64, MARK)],
-])('whoever sends %s is cut off', async (_, bytes) => {
+])('a client that sends %s is disconnected', async (_, bytes) => {
   const { port } = new URL(`http://${address}`);
   const socket = connect(Number(port), '127.0.0.1');
   socket.on('error', () => undefined);

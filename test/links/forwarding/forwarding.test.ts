@@ -110,7 +110,7 @@ describe('a forwarding link', () => {
     expect([asker.by('link'), asker.by('session')]).toEqual([before + 1, bySession + 1]);
   });
 
-  test('lets go of a large value that the store has pinned to have it asked for by the session', async () => {
+  test('releases a pinned large value, so that it is requested over the session', async () => {
     const { node, ask } = await linked();
     let pinned = 0;
     node.answer = () => {
@@ -176,7 +176,7 @@ describe('when the link breaks', () => {
 });
 
 describe('no link is made', () => {
-  test('to a node that does not say that it takes them, as older ones do not', async () => {
+  test('to a node that does not announce support for it, like older ones', async () => {
     const node = await AskedNode.open(linkSelf('n2'), 'nothing');
     node.answer = () => DONE;
     const asker = new Asker();
@@ -188,7 +188,7 @@ describe('no link is made', () => {
     ['of another cluster', linkSelf('n2', 1, { clusterId: 'd2'.repeat(16) }), /n1 to cluster c1/],
     ['of another code', linkSelf('n2', 1, { k: 2 }), /uses the code 2\+2/],
     ['that is another node', linkSelf('n3'), /expects n2, but this is n3/],
-  ])('with a node %s: it goes on by the session, and the log says why', async (_, self, reason) => {
+  ])('with a node %s: the session is used, and the log has the reason', async (_, self, reason) => {
     const node = await AskedNode.open(self);
     node.answer = () => DONE;
     const asker = new Asker();
@@ -235,7 +235,7 @@ describe('a node that stops', () => {
   });
 });
 
-describe('an end that does not do its part', () => {
+describe('a misbehaving end', () => {
   /** Greets as n2 and then does nothing. */
   async function deafNode(): Promise<{ hand: HandServer; node: AskedNode }> {
     const hand = await HandServer.open((end) => {

@@ -70,7 +70,7 @@ async function listen(node: FakeNode, subject: Subject = 'channel', name = NEWS)
   return heard;
 }
 
-test('a client that listens at any node hears what is published at any other, in order, and is counted', async () => {
+test('a subscriber at any node receives what is published at any other, in order, and is counted', async () => {
   const { start } = await cluster(3);
   const [a, b, c] = [await start(0), await start(1), await start(2)];
   const named = await listen(b);
@@ -86,7 +86,7 @@ test('a client that listens at any node hears what is published at any other, in
   expect((await a.pubSub.names('pattern')).map(String)).toEqual([String(Uint8Array.from(Buffer.from('n*')))]);
 });
 
-test('from when it is told that it listens, nobody misses anything: not at a node that has just come back either', async () => {
+test('a confirmed subscriber misses nothing, even at a node that has just returned', async () => {
   const { start } = await cluster(2);
   const a = await start(0);
   // It is away, and nobody waits for it.
@@ -100,7 +100,7 @@ test('from when it is told that it listens, nobody misses anything: not at a nod
   }
 });
 
-test('others go on hearing everything while a node dies', async () => {
+test('other subscribers receive everything while a node dies', async () => {
   const { start } = await cluster(3);
   const [a, b, c] = [await start(0), await start(1), await start(2)];
   const heard = await listen(b);
@@ -116,7 +116,7 @@ test('others go on hearing everything while a node dies', async () => {
   expect(heard.texts).toEqual(counts.map((_, i) => String(i)));
 });
 
-test('a client that has ended it hears nothing more', async () => {
+test('a client that has unsubscribed receives nothing more', async () => {
   const { start } = await cluster(2);
   const [a, b] = [await start(0), await start(1)];
   const heard = await listen(b);

@@ -16,7 +16,7 @@ test('a job may be worked twice, or without having been acknowledged', () => {
   expect(verdictOn(tally(NOTES))).toBe('passed');
 });
 
-test('one that is gone is told from one that is left, and a worker that has stopped is noticed though others go on', () => {
+test('a lost job is distinguished from a remaining one, and a stopped worker is noticed while others continue', () => {
   expect(verdictOn(tally({ ...NOTES, acknowledged: [5] }))).toBe('violation');
   expect(verdictOn(tally({ ...NOTES, acknowledged: [5], left: [5] }))).toBe('stuck');
   expect(verdictOn(tally({ ...NOTES, firstAfterKills: 3 }))).toBe('stuck');

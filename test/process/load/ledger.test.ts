@@ -39,8 +39,8 @@ describe('a read is refused', () => {
   });
 });
 
-describe('a read is believed', () => {
-  test('when it finds the write before, or the one under way', () => {
+describe('a read is accepted', () => {
+  test('when it finds the previous write, or the one in flight', () => {
     for (const number of [1, 2]) {
       const ledger = withOneWrite();
       ledger.send('key');

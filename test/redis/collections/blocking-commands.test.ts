@@ -109,7 +109,7 @@ test('nothing is taken for a client that has gone', async () => {
   expect(await other.ask('LRANGE', 'a', '0', '-1')).toBe(`*1\r\n${bulk('kept')}`);
 });
 
-test('a wait ends with its time, and when somebody ends it', async () => {
+test('a wait ends at its timeout, and when another client unblocks it', async () => {
   expect(await worker.ask('BLPOP', 'a', '0.01')).toBe('*-1\r\n');
   const id = (await worker.ask('CLIENT', 'ID')).slice(1, -2);
   const ended = worker.ask('BLPOP', 'a', '0');
@@ -123,7 +123,7 @@ test('a wait ends with its time, and when somebody ends it', async () => {
   await expect(closed).rejects.toThrow('the connection ended');
 });
 
-test('each reader of a stream is told of an entry, and one consumer of a group', async () => {
+test('every reader of a stream gets an entry, but only one consumer of a group', async () => {
   const [reader, consumer, second] = [await port.connect(), await port.connect(), await port.connect()];
   await other.ask('XGROUP', 'CREATE', 's', 'g', '$', 'MKSTREAM');
   const first = consumer.ask('XREADGROUP', 'GROUP', 'g', 'a', 'BLOCK', '0', 'STREAMS', 's', '>');
@@ -168,7 +168,7 @@ test('a key of another type has nothing, also where its type has such commands t
   expect(await either).toBe(popped('others', 'element'));
 });
 
-test('a client that may use a key no longer is told so while it waits for it', async () => {
+test('a waiting client that loses its permission for the key gets an error', async () => {
   const access = new Access();
   const user = { name: 'default', role: 'write', passwords: [], needsNoPassword: true } as const;
   access.setUsers([{ ...user, prefixes: [] }]);
@@ -186,7 +186,7 @@ test('a client that may use a key no longer is told so while it waits for it', a
   }
 });
 
-test('a client that comes later leaves to those who wait what they need, and takes what is beyond that', async () => {
+test('a later client leaves the elements that waiting clients need, and takes the rest', async () => {
   const first = worker.ask('BLPOP', 'jobs', '0');
   await untilWaiting(1);
   let goOn = (): void => undefined;
@@ -213,12 +213,12 @@ test('a wait begins although its key cannot be asked, and does not end as if the
   expect(await taken).toBe(popped('jobs', '1'));
 });
 
-test('a pop of which nobody knows what it has taken ends its connection', async () => {
+test('a pop with an unknown outcome closes its connection', async () => {
   meddle = () => Promise.reject(new DcacheError('OUTCOME_UNKNOWN', 'the link broke'));
   await expect(worker.ask('BLPOP', 'jobs', '0')).rejects.toThrow('the connection ended');
 });
 
-test('a client that waits hears what is published meanwhile', async () => {
+test('a blocked client receives what is published meanwhile', async () => {
   await worker.ask('HELLO', '3');
   await worker.ask('SUBSCRIBE', 'news');
   worker.send('BLPOP jobs 0\r\n');
@@ -227,7 +227,7 @@ test('a client that waits hears what is published meanwhile', async () => {
   expect(await worker.reply()).toContain('hello');
 });
 
-test('a look at a list whose answer is lost is asked again', async () => {
+test('a check of a list whose reply is lost is repeated', async () => {
   meddle = () => {
     meddle = () => undefined;
     return Promise.reject(new DcacheError('OUTCOME_UNKNOWN', 'the link broke'));
@@ -235,7 +235,7 @@ test('a look at a list whose answer is lost is asked again', async () => {
   expect(await worker.ask('LRANGE', 'jobs', '0', '-1')).toBe('*0\r\n');
 });
 
-test('a node may hang up on workers in place of telling them of trouble, but not of their own mistakes', async () => {
+test('a node may disconnect workers instead of sending cluster errors, but not for their own mistakes', async () => {
   port.node.hangsUp = true;
   expect(await worker.ask('LPOP', 'jobs', 'many')).toMatch(/^-ERR/);
   meddle = () => Promise.reject(new DcacheError('OUTCOME_UNKNOWN', 'the link broke'));

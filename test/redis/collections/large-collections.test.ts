@@ -82,7 +82,7 @@ describe.each([UNSTAGED_VERSION, NEWEST_CLUSTER_VERSION])('at cluster version %i
   });
 });
 
-test('a copy that ends while it grows replaces nothing', async () => {
+test('a copy that is evicted while it grows replaces nothing', async () => {
   useVersion(UNSTAGED_VERSION);
   await fill('RPUSH a');
   await lines('SET b old');
@@ -123,7 +123,7 @@ test.each([
   ['XADD k # f', 'XTRIM k MAXLEN 10', ':1490', 'XRANGE k - + COUNT 1', ' 1490.'],
   ['ZADD k #', 'ZREMRANGEBYRANK k 1 -11', ':1489', 'ZRANGE k 1 1', ' 1490.'],
 ])(
-  'after %s, %s comes to the same in steps where it is too much for one',
+  'after %s, %s gives the same result in steps if it is too large for one',
   async (adding, removal, encodedReply, read, found) => {
     useVersion(UNSTAGED_VERSION);
     await fill(adding);
@@ -136,7 +136,7 @@ test.each([
   },
 );
 
-test('commands about very many small elements come to the right thing in turns, in both versions of the protocol', async () => {
+test('time-sliced commands on very many small elements give the right result in both protocol versions', async () => {
   const numbers = Array.from({ length: 30_000 }, (_, i) => i);
   for (let at = 0; at < numbers.length; at += 1_000) {
     const some = numbers.slice(at, at + 1_000).map((n) => (n * 7_919) % numbers.length);
@@ -185,10 +185,10 @@ test('a full store lets elements be popped, and loses none that is to be moved',
   expect(await lengths()).toBe(before - 50);
 });
 
-describe('what waits behind each other', () => {
+describe('pipelined commands', () => {
   const script = `return(redis.call('RPUSH',KEYS[1],1))--${'.'.repeat(600)}`;
 
-  test('is one request, whatever kinds of commands it has', async () => {
+  test('form one request, whatever their kinds', async () => {
     expect(await lines('RPUSH k 1', 'RPUSH k 2', 'ZCOUNT k 0 1', 'DEL k', 'RPUSH k 3')).toEqual([
       ':1',
       ':2',
@@ -199,14 +199,14 @@ describe('what waits behind each other', () => {
     expect(asked).toHaveLength(1);
   });
 
-  test('brings the text of a long script only where that is not known', async () => {
+  test('include the text of a long script only if the owner lacks it', async () => {
     expect(await lines(`EVAL ${script} 1 k`, `EVAL ${script} 1 k`)).toEqual([':1', ':2']);
     asked = [];
     expect(await lines(`EVAL ${script} 2 k k`, `EVAL ${script} 2 k k`)).toEqual([':3', ':4']);
     expect(asked.map((each) => requestBytes(each) < 600)).toEqual([true]);
   });
 
-  test('is done once each when one among them is stopped', async () => {
+  test('run once each if one of them is stopped', async () => {
     cache.engine.stagedLimits = { ...STAGED_LIMITS, maxMs: 3, nowMs: () => cache.pauses };
     const replies = await lines('DEL k', 'RPUSH k 1', 'EVAL while(true)do(type)(1)end 1 k', 'RPUSH k 2');
     expect(replies).toEqual([':0', ':1', expect.stringContaining('was stopped'), ':2']);
@@ -228,7 +228,7 @@ describe.each([UNSTAGED_VERSION, NEWEST_CLUSTER_VERSION])('at cluster version %i
       ['LREM l 0 twin', ':10', 'LINDEX l 7', '$9 element:8'],
       ['LREM l -9 twin', ':9', 'LPOS l twin COUNT 0', '*1 :7'],
       ['LINSERT l BEFORE element:99999 new', ':100001', 'LINDEX l -2', '$3 new'],
-    ])('%s runs in turns', async (command, reply, question, answer) => {
+    ])('%s is time-sliced', async (command, reply, question, answer) => {
       expect(await lines(command)).toEqual([reply]);
       expect(cache.pauses).toBeGreaterThan(10);
       expect(await lines(question)).toEqual([answer]);
@@ -250,7 +250,7 @@ describe.each([UNSTAGED_VERSION, NEWEST_CLUSTER_VERSION])('at cluster version %i
       expect(cache.pauses).toBeGreaterThan(10);
     });
 
-    test('a command that fails in a script which runs in turns fails as in any other', async () => {
+    test('a command that fails in a time-sliced script fails as in any other', async () => {
       const script =
         "redis.call('LREM', KEYS[1], 0, 'twin') local e = redis.pcall('SCARD', KEYS[1]) redis.call('ZPOPMIN', KEYS[1])";
       expect(await client.ask('EVAL', script, '1', 'l')).toMatch(/^-WRONGTYPE .* on @user_script:1/);
@@ -265,7 +265,7 @@ describe.each([0, 3])('commands for 5,000 keys of database %i', (database) => {
   const values = `*5000\r\n${keys.map((key) => `$${key.length + 1}\r\n${key}!\r\n`).join('')}`;
   beforeEach(() => lines(`SELECT ${database}`));
 
-  test('tell of all of them', async () => {
+  test('report all of them', async () => {
     expect(await client.ask('MSET', ...pairs, 'alone')).toMatch(/^-ERR wrong number of arguments for 'mset'/);
     expect(await client.ask('EXISTS', ...keys)).toBe(':0\r\n');
     expect(await client.ask('MSET', ...pairs)).toBe('+OK\r\n');

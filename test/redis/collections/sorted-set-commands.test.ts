@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { CommandsOnAStore } from './commands-on-a-store.js';
 
-test('scores are doubles in RESP3, and in pairs with their members, as Redis 7.0 tells them', () => {
+test('scores are doubles in RESP3, and paired with their members, as in Redis 7.0', () => {
   const store = new CommandsOnAStore();
   const answers = [
     ['zadd z 1 a 2.5 b inf c', ':3'],

@@ -28,7 +28,7 @@ function storedFields({ cache }: CommandsOnAStore): readonly string[] {
     .sort();
 }
 
-test('an older cluster stores exactly what release 0.3.0 does, and goes on with it after the upgrade', () => {
+test('an older cluster stores exactly what release 0.3.0 does, and keeps using it after the upgrade', () => {
   const store = storeAt(OLD_VERSION);
   for (const line of ['xadd s 1-1 f a', 'xadd s 2-1 f b', 'xadd s 3-1 f c', 'xgroup create s g 0']) store.line(line);
   store.line('xreadgroup group g ann count 2 streams s >');

@@ -19,7 +19,7 @@ afterEach(() => port.close());
 const idOf = async (socket: RedisSocket): Promise<string> => (await socket.ask('CLIENT', 'ID')).slice(1).trimEnd();
 const listed = async (): Promise<number> => [...(await one.ask('CLIENT', 'LIST')).matchAll(/id=/g)].length;
 
-test('KILL ends the connections that all filters fit, and never the own one unless that is said', async () => {
+test('KILL closes the connections that match all filters, and its own only on request', async () => {
   const id = await idOf(other);
   expect(await one.ask('CLIENT', 'KILL', 'ID', id, 'USER', 'nobody')).toBe(':0\r\n');
   expect(await one.ask('CLIENT', 'KILL', 'ID', id, 'TYPE', 'normal')).toBe(':1\r\n');

@@ -54,7 +54,7 @@ test('the newer protocol pushes, and goes on taking requests', async () => {
   expect(await other.ask('PUBSUB', 'SHARDNUMSUB', 'a', 'b')).toBe(`*4\r\n${bulk('a')}:1\r\n${bulk('b')}:0\r\n`);
 });
 
-test('a message leaves when what its connection has written before it is done', async () => {
+test('a message is sent after the earlier writes of its connection', async () => {
   const answers: (() => void)[] = [];
   const port = await open(undefined, () => new Promise((resolve) => answers.push(() => resolve(DONE))));
   const [listener, writer] = [await port.connect(), await port.connect()];
@@ -71,7 +71,7 @@ test('a message leaves when what its connection has written before it is done', 
   expect(await listener.reply()).toContain(bulk('a'));
 });
 
-test('in a transaction it is told with the rest, and its reply has its place', async () => {
+test('in a transaction it is published with the commit, and its reply keeps its position', async () => {
   const port = await open();
   const [listener, writer] = [await port.connect(), await port.connect()];
   await listener.ask('SUBSCRIBE', 'news');
@@ -83,7 +83,7 @@ test('in a transaction it is told with the rest, and its reply has its place', a
   expect([await listener.reply(), await listener.reply()].map((text) => text.at(-3))).toEqual(['1', '2']);
 });
 
-test('what a script publishes is told with its reply', async () => {
+test("a script's messages are published with its reply", async () => {
   const port = await open();
   const [listener, writer] = [await port.connect(), await port.connect()];
   await listener.ask('SUBSCRIBE', 'news');
@@ -93,7 +93,7 @@ test('what a script publishes is told with its reply', async () => {
   expect(await writer.ask('EVAL_RO', script, '0', 'a', 'b')).toMatch(/^-ERR Write commands are not allowed/);
 });
 
-test('whoever has some of the keys has the channels whose names begin alike', async () => {
+test('a user with key prefixes may use the channels with those prefixes', async () => {
   const shop: User = {
     name: 'default',
     role: 'read',
@@ -114,7 +114,7 @@ test('whoever has some of the keys has the channels whose names begin alike', as
   expect(await client.ask('PUBLISH', 'shop:1', 'x')).toMatch(/^-NOPERM/);
 });
 
-test('whoever does not read is cut off, and the others hear everything', async () => {
+test('a subscriber that does not read is disconnected, and the others receive everything', async () => {
   const port = await open();
   const [slow, quick, writer]: RedisSocket[] = [await port.connect(), await port.connect(), await port.connect()];
   for (const socket of [slow, quick]) await socket?.ask('SUBSCRIBE', 'news');
@@ -128,7 +128,7 @@ test('whoever does not read is cut off, and the others hear everything', async (
   expect(told).toBe(':1\r\n');
 });
 
-test('whoever has patterns has the channels that fit them, and no others', async () => {
+test('a user with channel patterns may use only the matching channels', async () => {
   const channels = ['news.*', 'room-?'].map((text) => Buffer.from(text));
   const user: User = { name: 'default', role: 'write', prefixes: [], channels, passwords: [], needsNoPassword: true };
   const access = new Access();
@@ -146,7 +146,7 @@ test('whoever has patterns has the channels that fit them, and no others', async
   expect(port.server.connected).toMatchObject([{ listening: 1 }]);
 });
 
-test('at a node that does not know its users yet, whoever subscribes waits until it does', async () => {
+test('a subscription waits until the node knows its users', async () => {
   const access = new Access(undefined, false);
   const client = await (await open(access)).connect();
   client.send('PING\r\nSUBSCRIBE news\r\n');

@@ -77,7 +77,7 @@ test.each(['RENAME', 'RENAMENX'])('%s copies again what has changed since it was
   expect(await values()).toBe('*2\r\n$-1\r\n$3\r\nnew\r\n');
 });
 
-test('RENAMENX replaces nothing that somebody else has set', async () => {
+test('RENAMENX replaces nothing that another client has set', async () => {
   await client.ask('SET', 'a', '1');
   meanwhile = () => {
     store.apply(set('a', '2'));

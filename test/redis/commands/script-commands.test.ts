@@ -46,7 +46,7 @@ const keysAsked = (): string[] =>
 const keyOf = (one: KvRequest): string => ('key' in one ? Buffer.from(one.key).toString() : one.type);
 
 describe('a script', () => {
-  test('goes to where its keys are, and what it tells goes to the client as it is', async () => {
+  test('runs where its keys are, and its reply reaches the client unchanged', async () => {
     send('EVAL return(1) 1 k x');
     await arrived(1);
     expect(asked[0]?.request).toMatchObject({ type: 'transaction', script: { readsOnly: false } });
@@ -55,7 +55,7 @@ describe('a script', () => {
     expect(await client.reply()).toBe('*1\r\n+as it is\r\n');
   });
 
-  test('of one key lets what concerns others go by; of several it keeps its place', async () => {
+  test('of one key may be overtaken by requests for others, and of several keeps its order', async () => {
     send('EVAL return(1) 1 a', 'GET b', 'EVAL return(1) 2 a b', 'GET c');
     await arrived(2);
     // The script starts once the rest of the input has been read.
@@ -68,7 +68,7 @@ describe('a script', () => {
     await arrived(4);
   });
 
-  test('whose answer was lost is told so, in words after which nobody sends it again', async () => {
+  test('whose reply was lost gets an error that clients do not retry', async () => {
     send('EVAL return(1) 1 a');
     await arrived(1);
     asked[0]?.fail(new DcacheError('OUTCOME_UNKNOWN', 'the connection broke'));
@@ -88,7 +88,7 @@ describe('a script that exceeds one step', () => {
 
   beforeEach(() => void (port.scripts.engine.clusterVersion = () => port.cache.clusterVersion));
 
-  test('runs on this node until it uses a key, and keeps its place on the connection', async () => {
+  test('runs on this node until it uses a key, and keeps its order on the connection', async () => {
     expect(await client.ask('EVAL', `${BUSY} return 1`, '0')).toBe(':1\r\n');
     client.send(Buffer.concat([request('EVAL', `${BUSY} redis.call('INCR', 'k')`, '0'), request('GET', 'other')]));
     await arrived(1);
@@ -142,13 +142,13 @@ describe('a script that exceeds one step', () => {
 });
 
 describe('a script that is known by its digest only', () => {
-  test('runs after it has come in whole', async () => {
+  test('runs after its source has been sent', async () => {
     expect(await client.ask('EVALSHA', SHA1, '0')).toBe('-NOSCRIPT No matching script. Please use EVAL.\r\n');
     expect(await client.ask('EVAL', 'return 1', '0')).toBe(':1\r\n');
     expect(await client.ask('EVALSHA', SHA1.toUpperCase(), '0')).toBe(':1\r\n');
   });
 
-  test('is looked for at other nodes, and what comes behind it waits', async () => {
+  test('is looked up on other nodes, while later commands wait', async () => {
     let find: ((text: Uint8Array | undefined) => void) | undefined;
     port.scripts.findElsewhere = (digest) => {
       expect(digest).toBe(SHA1);
@@ -180,14 +180,14 @@ describe('a user', () => {
     expect(asked[0]?.request).toMatchObject({ script: { readsOnly } });
   });
 
-  test('runs scripts about its keys only', async () => {
+  test('runs scripts only on its own keys', async () => {
     access.setUsers([{ ...user('write'), prefixes: [Buffer.from('mine:')] }]);
     expect(await client.ask('EVAL', 'return 1', '1', 'yours:1')).toMatch(/^-NOPERM .*yours:1/);
     expect(asked).toEqual([]);
   });
 });
 
-test('a node that has just started runs no script as for the version that its log began with', async () => {
+test('a node that has just started runs no script under the initial cluster version of its log', async () => {
   const [unknown, cache] = [new Access(undefined, false), new EmptyCache()];
   const starting = await FakeRedisPort.open((wanted) => Promise.resolve(cache.answer(wanted)), unknown);
   try {

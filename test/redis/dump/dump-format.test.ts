@@ -24,7 +24,7 @@ test('the checksum is that of Redis', () => {
   expect(crc64(Buffer.from('123456789')).toString(16)).toBe('e9c6d914c4b8d9ca');
 });
 
-test('the checksum of many bytes is that of one after the other, wherever they begin', () => {
+test('the bulk checksum equals the bytewise one at any alignment', () => {
   const byteByByte = (bytes: Uint8Array): bigint => {
     let crc = 0n;
     for (const byte of bytes) {
@@ -40,25 +40,25 @@ test('the checksum of many bytes is that of one after the other, wherever they b
   );
 });
 
-test('what the manual of Redis shows for the value 10 is read', () => {
+test('the dump of the value 10 from the Redis manual is decoded', () => {
   expect(text(Buffer.from('\x00\xc0\n\t\x00\xbem\x06\x89Z(\x00\n', 'latin1'))).toBe('10');
 });
 
 describe('a value', () => {
-  test('comes back as it was, whatever its length', () => {
+  test('round-trips at any length', () => {
     for (const bytes of [0, 1, 63, 64, 16_383, 16_384, 100_000]) {
       const value = Buffer.alloc(bytes, 'dcache ');
       expect(Buffer.compare(stringIn(encodeDump(value)), value)).toBe(0);
     }
   });
 
-  test('may be a number', () => {
+  test('may be encoded as an integer', () => {
     expect(text(dumpOf(0, 0xc0, 0xff))).toBe('-1');
     expect(text(dumpOf(0, 0xc1, 0x39, 0x30))).toBe('12345');
     expect(text(dumpOf(0, 0xc2, 0x00, 0x00, 0x00, 0x80))).toBe('-2147483648');
   });
 
-  test('may be packed', () => {
+  test('may be compressed', () => {
     // "aaaaaaaaaa": one a, then nine bytes from one place before.
     expect(text(dumpOf(0, 0xc3, 5, 10, 0x00, 0x61, 0xe0, 0x00, 0x00))).toBe('aaaaaaaaaa');
     expect(text(dumpOf(0, 0xc3, 6, 8, 0x02, 0x61, 0x62, 0x63, 0x60, 0x02))).toBe('abcabcab');
@@ -78,7 +78,7 @@ describe('a hash', () => {
   };
   const numbers = ['name=x', 'count=-1', 'n=13', 'big=70000'];
 
-  test('comes back as it was', () => {
+  test('round-trips', () => {
     const list = numbers.map((text) => text.split('=').map((part) => Buffer.from(part)));
     const hash = encodeFields(list.map(([name = Buffer.of(), value = Buffer.of()]) => ({ name, value })));
     expect(fields(encodeCollectionDump('hash', hash))).toEqual(numbers);
@@ -90,7 +90,7 @@ describe('a hash', () => {
     expect(fields(Buffer.from(dump, 'hex'))).toEqual(numbers);
   });
 
-  test('is read as earlier ones do', () => {
+  test('is read as earlier versions write it', () => {
     const items = [
       [0x00, 0x04, 0x6e, 0x61, 0x6d, 0x65, 0x06, 0x01, 0x78], // "name", "x"
       [0x03, 0x05, 0x63, 0x6f, 0x75, 0x6e, 0x74, 0x07, 0xfe, 0xff], // "count", -1 in a byte
@@ -128,14 +128,14 @@ describe('sets, sorted sets and lists', () => {
     expect(shown(Buffer.from(dump, 'base64'))).toEqual(elements);
   });
 
-  test.each(Object.entries(dumps))('come back as they were: %s', (_, [dump = '', ...elements]) => {
+  test.each(Object.entries(dumps))('round-trip: %s', (_, [dump = '', ...elements]) => {
     const dumped = decodeDump(Buffer.from(dump, 'base64'));
     if (dumped.of === undefined) throw new Error('a string');
     expect(shown(encodeCollectionDump(dumped.of, encodeFields(dumped.fields)))).toEqual(elements);
   });
 });
 
-test('what is damaged or of another type is refused', () => {
+test('a damaged dump or one of another type is refused', () => {
   expect(() => decodeDump(dumpOf(7, 1, 0x61))).toThrow('only strings, hashes');
   // The same member twice.
   expect(() => decodeDump(dumpOf(3, 2, 1, 0x61, 1, 0x31, 1, 0x61, 1, 0x32))).toThrow('Bad data format');

@@ -9,7 +9,7 @@ const OF_REDIS = Buffer.from(
   'base64',
 );
 
-test('a stream of Redis comes with its groups, and goes through a dump of ours as it is', () => {
+test('a Redis stream is restored with its groups, and round-trips through a dcache dump', () => {
   const store = new CommandsOnAStore();
   expect(store.run(['restore', 's', '0', OF_REDIS.toString('latin1')])).toBe('+OK\r\n');
   const words = (line: string): string => store.line(line).replace(/[*$]\d+ /g, '');
@@ -39,7 +39,7 @@ test('a dump has the oldest form that loses nothing', () => {
   expect(copy()).toEqual([19, 10]);
 });
 
-test('one with any wrong byte under a right checksum is read or refused, and nothing else', () => {
+test('a dump with any corrupt byte and a valid checksum is decoded or refused, without a crash', () => {
   const outcomes = new Set<unknown>();
   for (let at = 1; at < OF_REDIS.length - 10; at++) {
     for (const byte of [0, 0x81, 0xff]) {

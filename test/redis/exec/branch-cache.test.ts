@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { BranchCache } from '../../../src/redis/exec/branch-cache.js';
 
-test('a branch is found again only for the same store, key and version', () => {
+test('a branch is a cache hit only for the same store, key and version', () => {
   const [store, key, branch] = [{}, Buffer.from('key'), {}];
   const afterTwoReads = (): BranchCache => {
     const cache = new BranchCache();

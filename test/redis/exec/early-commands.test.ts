@@ -57,7 +57,7 @@ function callOf(name: string, arity: number, [, lastKey]: readonly number[]): st
 const UNREPEATABLE = new Set(['time', 'info', 'hello', 'lastsave', 'sync', 'psync']);
 
 test.each([...COMMANDS.values()].map(({ name, arity, keys }) => callOf(name, arity, keys)))(
-  '%s does at a starting node what it does afterwards',
+  '%s behaves at a starting node as it does afterwards',
   async (...call) => {
     const [early, late] = [await startingNode(), await startingNode()];
     const features = vi.spyOn(early.port.cache.service, 'features', 'get');

@@ -84,7 +84,7 @@ function play(connection: Connection, { does, key }: { does: string; key: number
 }
 
 describe('under any schedule', () => {
-  test('nothing begins before what it must not see or overtake, and everything begins in the end', () => {
+  test('no request starts before one that it must follow, and every request starts eventually', () => {
     fc.assert(
       fc.property(fc.array(someStep, { maxLength: 60 }), (steps) => {
         const connection = new Connection();
@@ -99,7 +99,7 @@ describe('under any schedule', () => {
   });
 });
 
-describe('does not wait without need', () => {
+describe('does not wait needlessly', () => {
   const states = (connection: Connection): string[] => connection.works.map(({ state }) => state);
 
   test('for other keys', () => {
@@ -109,7 +109,7 @@ describe('does not wait without need', () => {
     expect(states(connection)).toEqual(['begun', 'begun']);
   });
 
-  test('for the answer of a write that is placed', () => {
+  test('for the reply to a write that is already ordered', () => {
     const connection = new Connection();
     for (let i = 0; i < 3; i++) connection.enter(1, 'writes', true);
     connection.enter(1, 'reads');

@@ -12,7 +12,7 @@ test.each([0, 1, ITEMS_PER_PIECE, ITEMS_PER_PIECE + 1, 9_999])(
   },
 );
 
-test('between two pauses of a sort only so much is compared, however many there are', () => {
+test('the number of comparisons between two pauses of a sort is bounded', () => {
   let [compared, most] = [0, 0];
   const pieces = sortPaced(itemsOf(100_000), (a, b) => {
     most = Math.max(most, ++compared);

@@ -68,7 +68,7 @@ describe.each<[string, readonly string[], string | RegExp]>([
   });
 });
 
-test('a function is called as the commands before it in the transaction have left it', async () => {
+test('a function call sees the earlier commands of its transaction', async () => {
   const load = (result: number): Promise<string> =>
     client.ask(
       'FUNCTION',

@@ -21,13 +21,13 @@ test('doubles are written as Redis 7.2 does', () => {
   expect(texts.map((text) => doubleText(parseDouble(text) ?? NaN))).toEqual(texts);
 });
 
-test('whatever is written is read as the same number', () => {
+test('every formatted number parses to the same number', () => {
   fc.assert(
     fc.property(fc.double({ noNaN: true }), (value) => parseDouble(doubleText(value)) === (value === 0 ? 0 : value)),
   );
 });
 
-test('what C reads as a double is one, and nothing else', () => {
+test('exactly the doubles that C accepts are parsed', () => {
   const taken = {
     '+.5': 0.5,
     '5.': 5,

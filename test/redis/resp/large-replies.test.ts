@@ -24,7 +24,7 @@ test.each([
   ['HVALS', FIELDS],
   ['DUMP', encodeAny('hash', FIELDS)],
   ['DUMP', encodeAny(undefined, Buffer.alloc(9_000_000, 'dcache '))],
-])('%s gives others their turn', (name, value) => {
+])('%s yields to the event loop', (name, value) => {
   const command = COMMANDS.get(name.toLowerCase());
   if (command === undefined) throw new Error(`there is ${name}`);
   const reply = replyFrom(command, [Buffer.from('key')], [{ type: 'get', value, version: 1 }]);
@@ -39,7 +39,7 @@ test.each([
   }
 });
 
-test('a list of names is that of the names, however many there are', () => {
+test('a list of names is encoded correctly at any length', () => {
   for (const count of [0, 1, 50_000]) {
     const names = Array.from({ length: count }, (_, i) => Buffer.from(`key:${i}`));
     const list = new StringList();

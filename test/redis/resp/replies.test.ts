@@ -64,7 +64,7 @@ describe('each reply in both versions of the protocol', () => {
   });
 });
 
-test('a reply that nobody will send lets go of every value in it', () => {
+test('a discarded reply releases all its values', () => {
   const values = [pinned('a'), pinned('b')] as const;
   releaseRedisReply([{ type: 'pinned', value: values[0] }, null, [{ type: 'pinned', value: values[1] }]]);
   expect(values.map(({ released }) => released)).toEqual([1, 1]);

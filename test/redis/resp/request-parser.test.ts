@@ -36,7 +36,7 @@ const requestsIn = (...pieces: readonly (string | Uint8Array)[]): string[][] => 
   return requests;
 };
 
-describe('requests are the same wherever the stream is cut', () => {
+describe('requests are parsed identically wherever the stream is split', () => {
   const stream = Buffer.concat([
     request('SET', 'key', '\r\n$3\r\n\0'),
     Buffer.from('PING "a b"\r\n\r\n*0\r\n*-1\r\n'),
@@ -59,7 +59,7 @@ describe('requests are the same wherever the stream is cut', () => {
     expect(requestsIn(...Array.from(stream, (byte) => Uint8Array.of(byte)))).toEqual(whole);
   });
 
-  test('of a large argument as well', () => {
+  test('for a large argument too', () => {
     const value = Buffer.from(Array.from({ length: 5_000_000 }, (_, i) => i % 251));
     const bytes = Buffer.concat([request('SET', 'a', value), request('GET', 'a')]);
     const pieces = Array.from({ length: Math.ceil(bytes.length / 65_536) }, (_, i) =>
@@ -70,7 +70,7 @@ describe('requests are the same wherever the stream is cut', () => {
     expect(next).toEqual(['GET', 'a']);
   });
 
-  test('whatever the arguments are', () => {
+  test('for random arguments', () => {
     const someRequests = fc.array(fc.array(fc.uint8Array({ maxLength: 40 }), { minLength: 1, maxLength: 5 }));
     fc.assert(
       fc.property(someRequests, fc.array(fc.nat()), (requests, cuts) => {
@@ -85,7 +85,7 @@ describe('requests are the same wherever the stream is cut', () => {
   });
 });
 
-describe('what nobody can go on from is refused', () => {
+describe('an unrecoverable protocol error is refused', () => {
   test.each([
     ['*x\r\n', 'invalid multibulk length'],
     ['*\r\n', 'invalid multibulk length'],
@@ -106,7 +106,7 @@ describe('what nobody can go on from is refused', () => {
     expect(read(...bytes)).toEqual({ requests: [], error });
   });
 
-  test('a line without end', () => {
+  test('an unterminated line', () => {
     expect(read('x'.repeat(64 * KIB + 1))).toEqual({ requests: [], error: 'too big inline request' });
   });
 
@@ -115,7 +115,7 @@ describe('what nobody can go on from is refused', () => {
   });
 
   test.each(['POST / HTTP/1.1\r\nHost: a\r\n\r\nFLUSHALL\r\n', 'GET / HTTP/1.1\r\nhost: a\r\n\r\nFLUSHALL\r\n'])(
-    'such as what a web page has a browser send: %j',
+    'such as an HTTP request from a browser: %j',
     (bytes) => {
       const { requests, error } = read(bytes);
       expect(requests.flat()).not.toContain('FLUSHALL');
@@ -135,13 +135,13 @@ describe('inline commands', () => {
     expect(requestsIn(line)).toEqual([words]);
   });
 
-  test('lines without words are skipped', () => {
+  test('blank lines are skipped', () => {
     expect(requestsIn('\r\n\n   \r\nPING\r\n')).toEqual([['PING']]);
   });
 });
 
-describe('a request that is larger than may be', () => {
-  test('is read to its end and reported, and the next one is read', () => {
+describe('an oversized request', () => {
+  test('is consumed and reported, and the next request is parsed', () => {
     const parser = new RequestParser();
     const bytes = LIMITS.maxRedisRequestBytes + 1;
     parser.push(Buffer.from(`*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$${bytes}\r\n`));
@@ -158,7 +158,7 @@ describe('a request that is larger than may be', () => {
     expect(parser.next()).toMatchObject({ excessBytes: 0, args: [Buffer.from('PING')] });
   });
 
-  test('is one if many small arguments make it so', () => {
+  test('includes one with many small arguments', () => {
     const parser = new RequestParser();
     const argument = Buffer.alloc(8 * MIB);
     parser.push(Buffer.from('*35\r\n$4\r\nMSET\r\n'));
@@ -170,8 +170,8 @@ describe('a request that is larger than may be', () => {
   });
 });
 
-describe('memory for what is not whole', () => {
-  test('follows what has arrived, not what was announced', () => {
+describe('memory for an incomplete request', () => {
+  test('follows the received bytes, not the announced length', () => {
     const parser = new RequestParser();
     parser.push(Buffer.from('*1000000\r\n$3\r\nSET\r\n$60000000\r\nabc'));
     expect(parser.next()).toBeUndefined();
@@ -182,7 +182,7 @@ describe('memory for what is not whole', () => {
     expect(parser.heldBytes).toBeLessThan(MIB + KIB);
   });
 
-  test('is not awaited for what will be thrown away', () => {
+  test('is not reserved for bytes that will be discarded', () => {
     const parser = new RequestParser();
     parser.push(Buffer.from(`*2\r\n$3\r\nGET\r\n$${LIMITS.maxRedisRequestBytes}\r\n`));
     expect(parser.next()).toBeUndefined();
@@ -191,14 +191,14 @@ describe('memory for what is not whole', () => {
     expect(parser.heldBytes).toBeLessThan(KIB);
   });
 
-  test('counts arguments that have no bytes, since each takes some', () => {
+  test('counts the overhead of empty arguments', () => {
     const parser = new RequestParser();
     parser.push(Buffer.from(`*100001\r\n${'$0\r\n\r\n'.repeat(100_000)}`));
     expect(parser.next()).toBeUndefined();
     expect(parser.heldBytes).toBeGreaterThan(100_000 * 50);
   });
 
-  test('is free between two requests', () => {
+  test('is released between two requests', () => {
     const parser = new RequestParser();
     parser.push(request('SET', 'a', 'b'));
     expect(parser.next()).toBeDefined();
@@ -206,7 +206,7 @@ describe('memory for what is not whole', () => {
   });
 });
 
-test('a request says its command in lower case, however it was sent and whatever came before', () => {
+test('the command name of a request is in lower case, whatever its case and the previous request', () => {
   const parser = new RequestParser();
   const sent = [
     'GET',

@@ -15,7 +15,7 @@ const latin1 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin
 /** Below cluster version 10 the limits of one step are final. staged-run.test.ts covers the later ones. */
 const unstagedCache = (bounds?: Bounds): EmptyCache => Object.assign(new EmptyCache(bounds), { clusterVersion: 9 });
 
-test('scripts are answered as by Redis, in both versions of the protocol', () => {
+test('scripts get the replies of Redis, in both versions of the protocol', () => {
   const call = { keys: ['a', 'b'], args: ['x', '10', '\xff'] };
   const answers = SOME_SCRIPTS.map((text) => {
     const [older, newer] = ([2, 3] as const).map((protocol) => unstagedCache().run(text, { ...call, protocol }));
@@ -24,8 +24,8 @@ test('scripts are answered as by Redis, in both versions of the protocol', () =>
   expect(Object.fromEntries(answers)).toEqual(RECORDED);
 });
 
-describe('what remains of a script', () => {
-  test('that ends is all that it has written', () => {
+describe('a script', () => {
+  test('that returns keeps all its writes', () => {
     const cache = new EmptyCache();
     const text = `
       redis.call('SET', KEYS[1], 1)
@@ -38,7 +38,7 @@ describe('what remains of a script', () => {
     expect(['a', 'b', 'c'].map((key) => cache.get(key))).toEqual(['42', 'ab', null]);
   });
 
-  test('that raises an error is what it has written before', () => {
+  test('that raises an error keeps its earlier writes', () => {
     const cache = new EmptyCache();
     expect(cache.run("redis.call('SET', KEYS[1], 'kept') error('late')", ONE)).toMatch(
       /^-ERR user_script:1: late script/,
@@ -46,7 +46,7 @@ describe('what remains of a script', () => {
     expect(cache.get('k')).toBe('kept');
   });
 
-  test('that goes on for too long is nothing', () => {
+  test('that runs for too long writes nothing', () => {
     const cache = unstagedCache({ steps: 10_000, bytes: 1_000_000 });
     cache.set('k', 'before');
     const encodedReply = cache.run("redis.call('SET', KEYS[1], 'after') while true do pcall(error) end", ONE);
@@ -55,7 +55,7 @@ describe('what remains of a script', () => {
     expect(cache.run("return redis.call('GET', KEYS[1])", ONE)).toBe('$6\r\nbefore\r\n');
   });
 
-  test('that goes on for too long is nothing, however much of it stands in one loop', () => {
+  test('that runs for too long in a single loop writes nothing', () => {
     const cache = unstagedCache({ steps: 10_000, bytes: 1_000_000 });
     const loop = (body: string): string => cache.run(`local x, t = 1, {a = 1} for i = 1, 1000 do ${body} end return x`);
     expect(loop('x = x + 1')).toBe(':1001\r\n');
@@ -75,7 +75,7 @@ describe('what remains of a script', () => {
     "redis.call('APPEND', KEYS[3], 'x')",
     "redis.call('COPY', KEYS[2], KEYS[4], 'REPLACE')",
     'local a = text < other',
-  ])('that handles much at a time for too long is nothing: %s', (work) => {
+  ])('that runs bulk operations for too long writes nothing: %s', (work) => {
     const cache = unstagedCache({ steps: 1_000_000, bytes: 1e9 });
     const call = { keys: ['a', 'hash', 'text', 'other'] };
     cache.run("for i = 1, 2000 do redis.call('HSET', KEYS[2], i, i) end", call);
@@ -88,12 +88,12 @@ describe('what remains of a script', () => {
     expect(cache.run(text, call)).toContain('takes too much time');
   });
 
-  test('may turn a hundred thousand numbers into text', () => {
+  test('may convert a hundred thousand numbers to strings', () => {
     const text = "local s = '' for i = 1, 50000 do s = tostring(i) .. i end return s";
     expect(unstagedCache().run(text)).toBe('$10\r\n5000050000\r\n');
   });
 
-  test('that takes too much memory is nothing', () => {
+  test('that uses too much memory writes nothing', () => {
     const cache = unstagedCache({ steps: Infinity, bytes: 1_000_000 });
     const encodedReply = cache.run("redis.call('SET', KEYS[1], 1) local s = 'x' while true do s = s .. s end", ONE);
     expect(encodedReply).toBe('-ERR the script takes too much memory and was stopped; nothing was changed\r\n');
@@ -109,7 +109,7 @@ describe('what remains of a script', () => {
     "return cjson.encode(string.rep('\\1', 8000000))",
     "return redis.sha1hex(string.rep('x', 16000000))",
     "return string.format('%s', string.rep('x', 9000000)) .. string.rep('y', 9000000)",
-  ])('that would take for ever or all memory is nothing: %s', (text) => {
+  ])('that would need unbounded time or memory writes nothing: %s', (text) => {
     expect(unstagedCache().run(text)).toMatch(/^-ERR the script takes too much (time|memory)/);
   });
 
@@ -117,7 +117,7 @@ describe('what remains of a script', () => {
     "return string.rep('x', 2 * 1024 * 1024)",
     'local t = {} for i = 1, 60 do t = {t, t} end return t',
     "local t = string.rep('x', 100000) for i = 1, 9 do t = {t, t, t, t} end return t",
-  ])('that answers too much is nothing: %s', (text) => {
+  ])('whose reply is too large writes nothing: %s', (text) => {
     const cache = unstagedCache();
     const encodedReply = cache.run(`redis.call('SET', KEYS[1], 1) ${text}`, ONE);
     expect(encodedReply).toBe('-ERR the reply of the script exceeds 1048576 bytes; nothing was changed\r\n');
@@ -128,7 +128,7 @@ describe('what remains of a script', () => {
 describe('a key that a script builds', () => {
   const built = { ...ONE, scope: {} };
 
-  test('may be used where it lies with those that it declares', () => {
+  test('may be used if it is in the partition of the declared keys', () => {
     const cache = new EmptyCache();
     cache.isHere = (key) => !latin1(key).includes('far');
     expect(cache.run("return redis.call('INCR', KEYS[1] .. ':n')", built)).toBe(':1\r\n');
@@ -139,7 +139,7 @@ describe('a key that a script builds', () => {
     expect(cache.run(caught, built)).toBe('*2\r\n$9\r\nCROSSSLOT\r\n$1\r\n1\r\n');
   });
 
-  test('is held against the prefixes of the user', () => {
+  test('is checked against the prefixes of the user', () => {
     const scope = { prefixes: [Buffer.from('k')] };
     const run = (text: string): string => new EmptyCache().run(text, { ...ONE, scope });
     expect(run("return redis.call('INCR', KEYS[1] .. ':n')")).toBe(':1\r\n');
@@ -149,7 +149,7 @@ describe('a key that a script builds', () => {
     expect(run("redis.call('SET', KEYS[1], 1) return redis.call('COPY', KEYS[1], 'other')")).toMatch(/^-NOPERM/);
   });
 
-  test('is no element of KEYS, though the script was sent to where it lies', () => {
+  test('is not an element of KEYS, although the script was routed to its partition', () => {
     const scope = { declared: 0 };
     expect(new EmptyCache().run("return {#KEYS, redis.call('EXISTS', 'k')}", { ...ONE, scope })).toBe(
       '*2\r\n:0\r\n:0\r\n',
@@ -157,7 +157,7 @@ describe('a key that a script builds', () => {
   });
 });
 
-test('while nodes of earlier releases may have to run it, a script may use the keys that it names, and no others', () => {
+test('while nodes of earlier releases may have to run it, a script may use only its declared keys', () => {
   const cache = new EmptyCache();
   expect(cache.run("return redis.call('GET', 'other')", ONE)).toMatch(
     /^-ERR the script uses the undeclared key 'other'/,
@@ -177,7 +177,7 @@ test.each([
   expect(cache.run(text.replace('1', "redis.call('GET', KEYS[1])"), { ...ONE, ...call })).toBe('$-1\r\n');
 });
 
-test('a key whose time is over does not exist', () => {
+test('an expired key does not exist', () => {
   const cache = new EmptyCache();
   cache.run("redis.call('SET', KEYS[1], 1, 'PX', 1000)", ONE);
   cache.nowMs += 999;
@@ -214,7 +214,7 @@ test('a script that would take long to compile is refused', () => {
   for (let i = 0; i < 20; i++) expect(cache.run(`return ${i} --${' '.repeat(60_000)}`)).toBe(`:${i}\r\n`);
 });
 
-test('a defect of a command ends the script, and is in the log', () => {
+test('an internal error in a command aborts the script and is logged', () => {
   const logger = recordingLogger();
   const get = COMMANDS.get('get');
   if (get === undefined) throw new Error('there is GET');
@@ -232,13 +232,13 @@ test('a defect of a command ends the script, and is in the log', () => {
   expect(JSON.stringify(logger.records)).toContain('a defect');
 });
 
-test('scripts leave nothing for the next one', () => {
+test('scripts share no state', () => {
   const cache = new EmptyCache();
   cache.run("KEYS.extra = 1 ARGV[1] = 'x'", { keys: ['a'], args: ['b'] });
   expect(cache.run('return {KEYS.extra or 0, #ARGV}')).toBe('*2\r\n:0\r\n:0\r\n');
 });
 
-test('commands of a transaction are no script to older nodes, which say what to do', () => {
+test('older nodes do not run the commands of a transaction as a script, and report what to do', () => {
   const program = encodeCommands({ watched: [], commands: [[Buffer.from('PING')]], protocol: 2 });
   // How they read it.
   program[0] = 2;
@@ -246,7 +246,7 @@ test('commands of a transaction are no script to older nodes, which say what to 
   expect(Buffer.from(encodedReply).toString()).toContain('#!upgrade-all-nodes-first');
 });
 
-test('commands that copy a large value again and again are not carried out at once', () => {
+test('commands that copy a large value repeatedly are not run in one step', () => {
   const cache = new EmptyCache();
   cache.set('a', 'x'.repeat(1_000_000));
   const outcomeOf = (copies: number): CommandReplies => {
@@ -264,7 +264,7 @@ test.each([
   ['ltrim a 0 9', 'RPUSH', 1, 40_000],
   ['zremrangebyscore a 5 +inf', 'ZADD', 2, 2_000],
 ])(
-  '%s of many leaves its turn to go in steps, but not in a transaction that has to be one',
+  '%s with many elements is deferred to run in steps, except in an atomic transaction',
   (line, add, words, size) => {
     const cache = unstagedCache();
     const fill = `local words = {}

@@ -12,7 +12,7 @@ const MANY = Array.from({ length: 5_000 }, (_, i) => `${i}`);
 const PAIRS = MANY.flatMap((each) => [each, each]);
 const ENDLESS = "redis.call('SET', 'k', 1) while true do pcall(error) end";
 
-test('staged scripts are answered as by Redis, in both versions of the protocol', () => {
+test('staged scripts get the replies of Redis, in both versions of the protocol', () => {
   const call = { keys: ['a', 'b'], args: ['x', '10', '\xff'] };
   const answers = SOME_SCRIPTS.map((text) => {
     const [older, newer] = ([2, 3] as const).map((protocol) => new StagedCache().script(text, { ...call, protocol }));
@@ -61,7 +61,7 @@ describe('a staged program is stopped without effect', () => {
     expect(cache.last).toMatchObject({ isStopped: true, writes: [] });
   });
 
-  test('but not for reading and writing the same bytes again and again', () => {
+  test('but not for repeatedly reading and writing the same bytes', () => {
     const cache = new StagedCache().limit({ maxBytes: 1_000 });
     cache.list(['h'], [['HSET', 'h', 'f', 'x'.repeat(400)]]);
     expect(cache.script("for i = 1, 9 do redis.call('SET', 'k', redis.call('HVALS', 'h')[1]) end return 1")).toBe(

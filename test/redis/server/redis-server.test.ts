@@ -46,7 +46,7 @@ const askedFor = (): string[] =>
   asked.map(({ request: one }) => ('key' in one ? `${one.type} ${Buffer.from(one.key).toString()}` : one.type));
 
 describe('a pipeline', () => {
-  test('is answered in its order, in whatever order the cache is ready', async () => {
+  test('is answered in request order, whatever the completion order', async () => {
     send('GET a', 'GET b', 'PING', 'GET c');
     await arrived(3);
     asked[2]?.answer(valueOf('C'));
@@ -57,7 +57,7 @@ describe('a pipeline', () => {
     expect(replies).toEqual(['$1\r\nA\r\n', '$1\r\nB\r\n', '+PONG\r\n', '$1\r\nC\r\n']);
   });
 
-  test('that takes long lets others have their turn', async () => {
+  test('that takes long yields to other connections', async () => {
     const began = performance.now();
     const clock = vi.spyOn(performance, 'now').mockImplementation(() => began + asked.length);
     const askedInTurns = new Set<number>();
@@ -70,7 +70,7 @@ describe('a pipeline', () => {
     expect([...askedInTurns].some((count) => count > 0 && count < 120)).toBe(true);
   });
 
-  test('does not keep what is ready for long when a request behind it takes its time', async () => {
+  test('flushes finished replies when a later request is slow', async () => {
     send('GET a', 'GET b');
     await arrived(2);
     asked[0]?.answer(valueOf('A'));
@@ -100,7 +100,7 @@ describe('a pipeline', () => {
     }
   });
 
-  test('waits with a key while a large dump for it is read', async () => {
+  test('delays commands on a key while a large dump for it is decoded', async () => {
     port.cache.clusterVersion = UNSTAGED_VERSION;
     const dump = encodeDump(Buffer.alloc(9_000_000, 'v'));
     client.send(Buffer.concat([request('RESTORE', 'a', '0', dump), request('GET', 'a'), request('GET', 'b')]));
@@ -111,7 +111,7 @@ describe('a pipeline', () => {
     expect(askedFor()).toEqual(['get b', 'set a', 'get a']);
   });
 
-  test('goes on behind a write that is placed, and not before that', async () => {
+  test('continues after a write is ordered, and not before', async () => {
     send('SET a 1', 'GET a', 'GET b', 'SET a 2');
     await arrived(2);
     expect(askedFor()).toEqual(['set a', 'get b']);
@@ -123,7 +123,7 @@ describe('a pipeline', () => {
     expect(askedFor().at(-1)).toBe('set a');
   });
 
-  test('stops before EXEC until all of it is answered', async () => {
+  test('pauses before EXEC until all earlier commands are answered', async () => {
     send('MULTI', 'SET a 1', 'GET a', 'EXEC', 'GET b');
     await arrived(1);
     expect(askedFor()).toEqual(['transaction a']);
@@ -136,7 +136,7 @@ describe('a pipeline', () => {
   });
 });
 
-test('an MGET whose values are more than may be is refused before all of them have been read', async () => {
+test('an oversized MGET is refused before all of its values have been read', async () => {
   const value = new Uint8Array(1024 * 1024);
   const large = await FakeRedisPort.open((one) => {
     asked.push({ request: one, place: () => undefined, answer: () => undefined, fail: () => undefined });
@@ -153,7 +153,7 @@ test('an MGET whose values are more than may be is refused before all of them ha
   }
 });
 
-describe('what a client is told of a failure', () => {
+describe('the error reply to a failure', () => {
   test.each([
     ['SET a 1', 'OUTCOME_UNKNOWN', '-ERR outcome unknown: why'],
     ['SET a 1', 'DEADLINE_EXCEEDED', '-ERR outcome unknown: why'],
@@ -188,7 +188,7 @@ describe('what a client is told of a failure', () => {
     expect(await client.reply()).toBe("-OOM command not allowed when used memory > 'maxmemory': why\r\n");
   });
 
-  test('what is not done and may be in a moment is tried again before anybody hears of it', async () => {
+  test('a transient failure without effect is retried before the client sees it', async () => {
     send('SET a 1');
     await arrived(1);
     asked[0]?.fail(new DcacheError('NO_LEADER', 'an election is in progress'));
@@ -199,7 +199,7 @@ describe('what a client is told of a failure', () => {
 });
 
 describe('when the node stops', () => {
-  test('what has been begun is answered before the connection ends', async () => {
+  test('requests in progress are answered before the connection closes', async () => {
     send('SET a 1', 'SET b 1');
     await arrived(2);
     const closed = port.server.close(10_000);
@@ -210,7 +210,7 @@ describe('when the node stops', () => {
     await closed;
   });
 
-  test('a client that does not leave is cut off', async () => {
+  test('a client that does not disconnect is disconnected', async () => {
     send('SET a 1');
     await arrived(1);
     await port.server.close(50);
@@ -220,7 +220,7 @@ describe('when the node stops', () => {
 });
 
 describe('memory', () => {
-  test('that others have been granted and do not use holds up no value', async () => {
+  test('that others have been granted but do not use delays no value', async () => {
     const announced = [await port.connect(), await port.connect(), await port.connect()];
     for (const other of announced) {
       other.send('*3\r\n$3\r\nSET\r\n$5\r\nlarge\r\n$67000000\r\nx');
@@ -234,7 +234,7 @@ describe('memory', () => {
     expect(announced.map(({ socket }) => socket.readyState)).toEqual(['open', 'open', 'open']);
   });
 
-  test('for answers is kept in bounds on a connection whose answers are not known yet', async () => {
+  test('for replies is bounded on a connection whose reply sizes are not known yet', async () => {
     client.socket.pause();
     client.send(Buffer.concat(Array.from({ length: 1_000 }, (_, i) => request('GET', `key ${i}`))));
     await arrived(1);
@@ -243,7 +243,7 @@ describe('memory', () => {
     expect(asked.length).toBeLessThanOrEqual(128);
   });
 
-  test('is not filled with answers that wait for an earlier one', async () => {
+  test('is not filled with replies that wait for an earlier one', async () => {
     send('GET a');
     await arrived(1);
     const echo = request('ECHO', 'x'.repeat(60_000));
@@ -258,7 +258,7 @@ describe('at the port for cluster clients', () => {
   const [self, other] = [7601, 7602].map((at) => ({ id: String(at), host: '10.0.0.1', port: at })) as [Owner, Owner];
   type Owner = SlotOwners['self'];
 
-  test('one who asks for a key of another node is sent there, unless it is in the middle of a transaction', async () => {
+  test('a request for a key of another node is redirected, except within a transaction', async () => {
     const ofCluster = await FakeRedisPort.open(
       (wanted) =>
         Promise.resolve(wanted.type === 'transaction' ? { type: 'transaction', replies: [DONE, DONE] } : DONE),
@@ -298,7 +298,7 @@ test('the slow log names the command, its key and the client', async () => {
   await slow.close();
 });
 
-test('CLIENT LIST tells for how long a client has said nothing', async () => {
+test('CLIENT LIST reports the idle time of a client', async () => {
   const silent = await port.connect();
   const startMs = Math.ceil(performance.now());
   const clock = vi.spyOn(performance, 'now').mockReturnValue(startMs);

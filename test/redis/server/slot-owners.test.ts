@@ -20,7 +20,7 @@ const keysOf = (request: string): string[] => {
   return keysAmong(commandOf(String(name)), args).map(String);
 };
 
-test('all slots are told once, in order, in runs of one owner', () => {
+test('every slot is listed once, in order, in ranges with one owner', () => {
   const runs = slotRuns(OWNERS);
   expect(runs.map(({ owner }) => owner.id).join('')).toBe('abcab');
   expect(runs[0]?.first).toBe(0);
@@ -32,7 +32,7 @@ test('all slots are told once, in order, in runs of one owner', () => {
   expect(ownParts(OWNERS)).toEqual([0, 1, 4]);
 });
 
-test('keys are found where the command has them', () => {
+test('keys are found at their positions in the command', () => {
   expect(keysOf('get k')).toEqual(['k']);
   expect(keysOf('set k v EX 5')).toEqual(['k']);
   expect(keysOf('mset a 1 b 2')).toEqual(['a', 'b']);

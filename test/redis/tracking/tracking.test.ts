@@ -39,7 +39,7 @@ async function say(socket: RedisSocket, ...lines: string[]): Promise<string> {
   return words.join(' ');
 }
 
-test('a key that was read is told once, and nothing is watched for who has stopped', async () => {
+test('a key that was read is invalidated once, and nothing is tracked for a client that has stopped', async () => {
   await say(reader, 'CLIENT TRACKING ON', 'SELECT 2', 'MGET a b');
   await say(writer, 'SET b 1', 'SELECT 2', 'SET a 1', 'SET a 2', 'SET c 1');
   expect(await say(reader)).toBe('invalidate a');
@@ -47,7 +47,7 @@ test('a key that was read is told once, and nothing is watched for who has stopp
   expect(port.watch.isEmpty).toBe(true);
 });
 
-test('an invalidation never overtakes the value that it is about, and waits for no other', async () => {
+test('an invalidation never overtakes the reply with its key, and waits for no other', async () => {
   await say(reader, 'CLIENT TRACKING ON', 'SET a old', 'GET b');
   meanwhile = () => say(writer, 'MSET a new b new');
   expect(await say(reader, 'GET a')).toBe('invalidate b old invalidate a');
@@ -58,7 +58,7 @@ test('an invalidation never overtakes the value that it is about, and waits for 
 test.each([
   ['OPTIN', 'YES', 'invalidate a invalidate b'],
   ['OPTOUT', 'NO', 'invalidate c'],
-])('with %s, CACHING %s is about the next command or transaction', async (mode, answer, told) => {
+])('with %s, CACHING %s applies to the next command or transaction', async (mode, answer, told) => {
   await say(
     reader,
     `CLIENT TRACKING ON ${mode}`,
@@ -73,20 +73,20 @@ test.each([
   expect(await say(reader)).toBe(told);
 });
 
-test('with NOLOOP its own sets are passed over', async () => {
+test("with NOLOOP, a client's own writes are skipped", async () => {
   expect(await say(reader, 'CLIENT TRACKING ON BCAST NOLOOP', 'SET a 1')).toBe('');
   await say(writer, 'SET a 2');
   expect(await say(reader, 'CLIENT TRACKINGINFO')).toBe('invalidate a flags on bcast noloop redirect :0 prefixes');
 });
 
-test('a set of its own of which it never hears passes over nothing that it reads later', async () => {
+test("a client's own write without an event does not suppress the invalidation of a later read", async () => {
   await say(reader, 'CLIENT TRACKING ON NOLOOP', 'SET a 1');
   await say(reader, 'GET a');
   await say(writer, 'SET a 2');
   expect(await say(reader)).toBe('invalidate a');
 });
 
-test('a connection of RESP2 is told in the place of another', async () => {
+test('invalidations are redirected to a RESP2 connection', async () => {
   const listener = await port.connect();
   const id = await say(listener, 'CLIENT ID');
   await listener.ask('SUBSCRIBE', '__redis__:invalidate');
@@ -95,7 +95,7 @@ test('a connection of RESP2 is told in the place of another', async () => {
   expect(await say(listener)).toBe('message __redis__:invalidate a');
 });
 
-test('nobody is told the names of keys that are not its own', async () => {
+test('no client receives the names of keys that it may not access', async () => {
   await say(reader, 'CLIENT TRACKING ON BCAST');
   access.setUsers([
     { name: 'default', role: 'read', prefixes: [Buffer.from('shop:')], passwords: [], needsNoPassword: true },
@@ -111,7 +111,7 @@ test.each(['PREFIX a', 'BCAST OPTIN', 'BCAST PREFIX a PREFIX ab', 'REDIRECT 99',
   },
 );
 
-test('a client that wants no replies gets what is pushed all the same', async () => {
+test('a client with replies turned off still gets push messages', async () => {
   const silent = ['CLIENT REPLY OFF', 'GET a', 'INCR a', 'NONSENSE', 'CLIENT REPLY ON'];
   expect(await say(reader, 'CLIENT TRACKING ON', ...silent)).toBe('invalidate a');
   expect(await say(reader, 'CLIENT REPLY SKIP', 'INCR a', 'INCR a')).toBe(':3');

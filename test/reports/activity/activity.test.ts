@@ -31,7 +31,7 @@ describe('latencies', () => {
     expect([0, 0.001, 0.002, 0.003, 0.004, 0.006, 0.008, 1_000_000].map(bucketOf)).toEqual([0, 0, 2, 3, 4, 5, 6, 47]);
   });
 
-  test('of several nodes tell percentiles together, to a third', () => {
+  test('of several nodes merge into percentiles that are accurate to a third', () => {
     const counts = (times: readonly number[]): number[] => {
       const buckets = new Array<number>(LATENCY_BUCKETS).fill(0);
       for (const ms of times) buckets[bucketOf(ms)] = (buckets[bucketOf(ms)] ?? 0) + 1;
@@ -48,8 +48,8 @@ describe('latencies', () => {
   });
 });
 
-describe('busy keys', () => {
-  test('are found among a hundred thousand others, with about the right number', () => {
+describe('hot keys', () => {
+  test('are found among a hundred thousand others, with about the right count', () => {
     const random = new Prng(1);
     const keys = new HotKeys(() => random.below(2 ** 20) / 2 ** 20);
     for (let i = 0; i < 100_000; i++) keys.onRequest({ type: 'get', key: bytes(i % 10 === 0 ? 'hot' : `key-${i}`) });
@@ -60,7 +60,7 @@ describe('busy keys', () => {
     expect(first?.requests).toBeLessThan(14_000);
   });
 
-  test('are those of the last window, and none while there is none', () => {
+  test('are those of the last complete window', () => {
     const keys = new HotKeys(() => 0.5);
     keys.onRequest({ type: 'get', key: bytes('a') });
     expect(keys.busiest).toEqual([]);
@@ -99,7 +99,7 @@ describe('the activity of a node', () => {
     expect(activity.takeTotals()).toMatchObject({ reads: 0, failures: 0 });
   });
 
-  test('keeps the latest requests that took ten milliseconds and more', () => {
+  test('keeps the latest requests that took ten milliseconds or more', () => {
     for (let i = 0; i < MAX_SLOW_REQUESTS + 5; i++) {
       activity.onFailure(get(`key-${i}`), 'DEADLINE_EXCEEDED', i % 2 === 0 ? 10 : 2_000, '10.0.0.1');
       activity.onFailure(get('fast'), 'DEADLINE_EXCEEDED', 9.9, '');
@@ -117,7 +117,7 @@ describe('the activity of a node', () => {
     });
   });
 
-  test('keeps the key of a slow request without what it came in', () => {
+  test('keeps the key of a slow request without retaining its buffer', () => {
     const read = Buffer.alloc(64 * 1024, 'k');
     activity.onFailure({ type: 'get', key: read.subarray(9, 12) }, 'DEADLINE_EXCEEDED', 10, '');
     expect(activity.slowRequests.all[0]?.key.buffer.byteLength).toBe(3);
@@ -155,7 +155,7 @@ describe('several nodes together', () => {
     };
   };
 
-  test('add up what they did at the same time', () => {
+  test('sum their simultaneous activity', () => {
     const moments = momentsOf(
       [
         node('n1', { samples: [sample(5_020), sample(10_010)] }),
@@ -169,7 +169,7 @@ describe('several nodes together', () => {
     ]);
   });
 
-  test('have the keys and the memory of all, also where one has not told of the last moment yet', () => {
+  test('count the keys and memory of all nodes, even if one has not reported the last interval yet', () => {
     const nodes = [
       node('n1', { samples: [sample(5_000), sample(10_000)] }),
       node('n2', { samples: [sample(5_000, { keys: 12 })] }),
@@ -178,7 +178,7 @@ describe('several nodes together', () => {
     expect(momentsOf(nodes, 5_000, true).at(-1)).toMatchObject({ keys: 12, bytes: 200 });
   });
 
-  test('keep a day, of which the earlier hours are told in less detail', () => {
+  test('keep a day, with the earlier hours at a lower resolution', () => {
     const [hourMs, spanMs] = [3_600_000, 300_000];
     const nowMs = 30 * hourMs + 7_000;
     const all = Array.from({ length: 26 * 720 }, (_, i) => sample(nowMs - 7_000 - (26 * 720 - 1 - i) * 5_000 + 20));
@@ -188,7 +188,7 @@ describe('several nodes together', () => {
     expect(kept[1]).toMatchObject({ lengthMs: spanMs, reads: 50 * 60, keys: 10, lateMs: 1 });
   });
 
-  test('are told by one clock', () => {
+  test('use one clock', () => {
     const slow = { id: 0, atMs: 900, ms: 10, type: 'get', key: bytes('a'), code: 'OK', from: '' };
     const told = byClock(5_000, node('n1', { nowMs: 1_000, samples: [sample(990)], slow: [slow] }));
     expect([told.nowMs, told.samples[0]?.endMs, told.slow[0]?.atMs]).toEqual([5_000, 4_990, 4_900]);

@@ -18,7 +18,7 @@ const ALL = ['n1', 'n2', 'n3'];
 
 const told = (events: ClusterEvents): readonly string[] => events.all.map(({ atMs, text }) => `${atMs} ${text}`);
 
-test('tells who goes, comes back, joins, is taken out and leads, the newest first', () => {
+test('lists nodes that fail, return, join, are removed and lead, newest first', () => {
   const events = new ClusterEvents();
   events.onView(viewOf(ALL, { missing: ['n3'] }), 0);
   events.onView(viewOf(ALL), 1);
@@ -36,7 +36,7 @@ test('tells who goes, comes back, joins, is taken out and leads, the newest firs
   ]);
 });
 
-test('a node that sees too few others says nothing of them: it may be the one that is cut off', () => {
+test('a node without a quorum reports no failures, since it may be the partitioned one', () => {
   const events = new ClusterEvents();
   events.onView(viewOf(ALL), 1);
   events.onView(viewOf(ALL, { missing: ['n2', 'n3'], up: 1 }), 2);
@@ -44,7 +44,7 @@ test('a node that sees too few others says nothing of them: it may be the one th
   expect(events.all).toEqual([]);
 });
 
-test('places that move one after the other are one event', () => {
+test('consecutive position moves are one event', () => {
   const events = new ClusterEvents();
   const map = newMap(2, 1);
   const moved = (groups: number): typeof map => ({
@@ -58,7 +58,7 @@ test('places that move one after the other are one event', () => {
   expect(told(events)).toEqual(['3 n4 took over shards of n3 (3 shard positions)']);
 });
 
-test('what several nodes have seen is told once, and again when it happens again', () => {
+test('an event that several nodes have seen is listed once, and again when it recurs', () => {
   const gone = (atMs: number) => ({ atMs, text: 'n3 is down' });
   expect(eventsTogether([[gone(100)], [gone(90), { atMs: 95, text: 'n3 is back' }], [gone(60_000)]])).toEqual([
     gone(60_000),

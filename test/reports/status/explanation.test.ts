@@ -13,13 +13,13 @@ const LEARNS = applyAll(OUT, [{ type: 'join', group: 0, epoch: 2, member: life(1
 const explained = (cluster: ClusterReport) => explain(cluster, recoveryState(cluster, new Map()), startCommand);
 
 describe('an explanation', () => {
-  test('of a cluster that is whole is one sentence', () => {
+  test('of a healthy cluster is one sentence', () => {
     expect(describeExplanation(explained(clusterOf(MAP)))).toBe(
       'HEALTHY: cluster 01234567, ecc mode, RS(2,1): serving; 1 more node may fail\n\nThe cluster is fully redundant.',
     );
   });
 
-  test('of a node that is down says who answers in its place, and how it is started', () => {
+  test('of a node that is down names the acting primary, and how to start the node', () => {
     const told = explained(clusterOf(OUT, { 1: { ...DOWN }, 2: { role: 'leader' } }));
     expect(told.missing).toEqual([
       'n1 is unreachable',
@@ -35,13 +35,13 @@ describe('an explanation', () => {
     expect(text).toMatch(/In which order, and why\n {2}1\. Client requests have priority:/);
   });
 
-  test('of a node that is down says who gets its places, if there is anybody', () => {
+  test('of a node that is down says which node gets its positions, if any', () => {
     const cluster = clusterOf(OUT, { 1: DOWN });
     const told = explained({ ...cluster, nodes: [...cluster.nodes, reportOf(4, 'ecc')], up: 3 });
     expect(told.toDo).toContainEqual(expect.stringMatching(/^or wait: n4 gets its shard positions when n1 /));
   });
 
-  test('of a node that is gone says that its places wait while nobody has room for them', () => {
+  test('of a dead node says that its positions wait while no node has memory for them', () => {
     const cluster = clusterOf(OUT, { 1: DOWN });
     const full = reportOf(4, 'ecc', { ecc: eccOf(4, { mostPlaces: 1 }) });
     const told = explained({ ...cluster, clusterVersion: 2, nodes: [...cluster.nodes, full], up: 3 });
@@ -75,7 +75,7 @@ describe('an explanation', () => {
     ]);
   });
 
-  test('of several that do not serve for the same reason says it once', () => {
+  test('of several that are unavailable for the same reason gives it once', () => {
     const waits = { notServing: 'group 0 waits for n3' };
     expect(explained(clusterOf(MAP, { 1: waits, 2: waits, 3: DOWN })).missing.slice(0, 2)).toEqual([
       'n3 is unreachable',
@@ -83,7 +83,7 @@ describe('an explanation', () => {
     ]);
   });
 
-  test('of a node that was taken out while what it had is lost says that one of its name has to come first', () => {
+  test('of a removed node whose data is lost says that a node with its name must join first', () => {
     const cluster = clusterOf(MAP, { 2: { ecc: eccOf(2, { lostGroups: [0] }) } });
     const told = explained({ ...cluster, nodes: cluster.nodes.slice(1), up: 2 });
     expect(told.toDo).toEqual([
@@ -92,18 +92,18 @@ describe('an explanation', () => {
     ]);
   });
 
-  test('says that nobody answers in its place while too few nodes are up', () => {
+  test('says that there is no acting primary while too few nodes are up', () => {
     expect(explained(clusterOf(OUT, { 1: DOWN, 2: DOWN })).underWay).toEqual([]);
   });
 
-  test('of a node whose cap is too small says that it needs a larger one', () => {
+  test('of a node whose memory limit is too low says that it needs a higher one', () => {
     const told = explained(clusterOf(LEARNS, { 1: { ecc: eccOf(1, { refillPauseMs: 900 }) } }));
     expect(told.toDo).toEqual([
       expect.stringMatching(/^the share of n1 does not fit.* cluster config maxmemory SIZE$/),
     ]);
   });
 
-  test('of a node that is refilled says by whom, and that nobody has to do anything', () => {
+  test('of a node that is resyncing names the source, and says that no action is needed', () => {
     const feeder = { ecc: eccOf(3, { transfers: [transferTo(1)] }) };
     const told = explained(clusterOf(LEARNS, { 3: feeder }));
     expect(told.missing[0]).toBe('n1 is up, but its data is stale or lost: it is in sync in 2 of its 3 groups');
@@ -113,14 +113,14 @@ describe('an explanation', () => {
     expect(describeExplanation(told)).toContain('What you can do\n  - nothing: recovery is automatic');
   });
 
-  test('of a node that was taken out for good says how somebody gets its places', () => {
+  test('of a permanently removed node says how to reassign its positions', () => {
     const cluster = clusterOf(OUT);
     const told = explained({ ...cluster, nodes: cluster.nodes.slice(1), up: 2 });
     expect(told.missing[0]).toBe('n1 was removed from the cluster, and its shard positions in 3 groups are vacant');
     expect(told.toDo[0]).toMatch(/^start a node with another id: it takes over the shards of n1 /);
   });
 
-  test('of a node that was taken out for good asks for nothing where others have room for its places', () => {
+  test('of a permanently removed node asks for no action if others have memory for its positions', () => {
     const cluster = clusterOf(OUT);
     const roomy = reportOf(4, 'ecc', { ecc: eccOf(4, { mostPlaces: 3 }) });
     const told = explained({ ...cluster, clusterVersion: 2, nodes: [...cluster.nodes.slice(1), roomy], up: 3 });
@@ -128,7 +128,7 @@ describe('an explanation', () => {
     expect(told.toDo).toEqual([]);
   });
 
-  test('of a loss says what decides it', () => {
+  test('of a data loss names the command that resolves it', () => {
     const told = explained(clusterOf(OUT, { 2: { ecc: eccOf(2, { lostGroups: [0] }) } }));
     expect(told.toDo).toContainEqual(expect.stringContaining('dcache cluster recover --accept-data-loss'));
     const declared = { ...MAP, groups: MAP.groups.map((group) => ({ ...group, loss: 'declared' as const })) };
@@ -137,7 +137,7 @@ describe('an explanation', () => {
     ]);
   });
 
-  test('in raft mode uses the same words, and speaks of entries and votes', () => {
+  test('in raft mode uses the same terms, and mentions entries and votes', () => {
     const told = explained(clusterOf(undefined, { 2: DOWN, 3: { role: 'learner' } }));
     expect(told.missing).toEqual(['n2 is unreachable', 'n3 does not vote yet; it has 9 of 9 entries']);
     expect(told.underWay).toEqual([

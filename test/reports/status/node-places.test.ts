@@ -6,11 +6,11 @@ import { clusterOf, DOWN, eccOf, reportOf } from '../../cli/some-reports.js';
 
 const MAP = newMap(2, 1);
 
-test('a node that is up leads its data positions and holds a place in every group', () => {
+test('a node that is up leads its data positions and holds a position in every group', () => {
   expect(partOf(clusterOf(MAP), 'n2')).toEqual({ led: 2, held: 3 });
 });
 
-test('what others lead for it is not its own, and a node that is down or unknown has nothing to hand over', () => {
+test('partitions with an acting primary are not its own, and a node that is down or unknown has nothing to hand over', () => {
   const without = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: life(2) }]);
   expect(partOf(clusterOf(without), 'n2')).toEqual({ led: 1, held: 2 });
   expect(partOf(clusterOf(MAP, { 2: DOWN }), 'n2')).toEqual({ led: 0, held: 0 });
@@ -18,7 +18,7 @@ test('what others lead for it is not its own, and a node that is down or unknown
   expect(partOf(clusterOf(undefined), 'n2')).toEqual({ led: 0, held: 0 });
 });
 
-test('before places are counted, the first node that is up and holds none gets all of them', () => {
+test('before positions are counted, the first node that is up and holds none gets all of them', () => {
   const report = clusterOf(MAP);
   const spares = [reportOf(5, 'ecc'), reportOf(4, 'ecc', DOWN), reportOf(6, 'ecc')];
   const more = { ...report, nodes: [...report.nodes, ...spares] };
@@ -28,7 +28,7 @@ test('before places are counted, the first node that is up and holds none gets a
   expect(successorsOf(clusterOf(undefined), 'n2')).toEqual({ nodes: [], withoutRoom: 0 });
 });
 
-test('afterwards whoever has room gets some, and the rest waits', () => {
+test('afterwards, nodes with capacity get some, and the rest wait', () => {
   const withRoom = (number: number, mostPlaces: number) =>
     reportOf(number, 'ecc', { ecc: eccOf(number, { mostPlaces }) });
   const heirs = (...others: NodeReport[]) => {

@@ -40,7 +40,7 @@ const activityOf = (nodeId: string, changed: Partial<ActivitySample> = {}): Node
 const ALL = ['n1', 'n2', 'n3'].map((nodeId) => activityOf(nodeId));
 
 describe('an overview', () => {
-  test('of a cluster that is well finds nothing, and adds up the nodes', () => {
+  test('of a healthy cluster has no findings, and sums the nodes', () => {
     const overview = overviewOf(clusterOf(MAP), ALL, NOW_MS);
     expect(overview).toMatchObject({ serves: true, findings: [], now: { readsPerSecond: 3_000, hitRate: 1 } });
     expect(overview.timeline.readsPerSecond).toEqual([3_000, 3_000]);
@@ -54,7 +54,7 @@ describe('an overview', () => {
     expect(nodes[2]).toMatchObject({ up: false, now: undefined });
   });
 
-  test('notes a node that was slower than the others for a minute, and none that was for a moment', () => {
+  test('reports a node that was slower than the others for a minute, but not for a moment', () => {
     const told = (...late: readonly (readonly number[])[]): readonly string[] =>
       overviewOf(
         clusterOf(MAP),
@@ -83,7 +83,7 @@ describe('an overview', () => {
     expect(findings.flatMap(({ toDo }) => toDo).join()).not.toContain('restart');
   });
 
-  test('shows long keys in part, and none that turns the text round', () => {
+  test('truncates long keys, and shows no bidirectional control characters', () => {
     const largest = [{ key: bytes(`${'x'.repeat(3_000)}`), valueBytes: 9 }];
     const busiest = [{ key: bytes('gnp\u202eexe'), requests: 3_000 * BUSY_SPANS }];
     const overview = overviewOf(clusterOf(MAP), [{ ...activityOf('n1'), largest, busiest }], NOW_MS);
@@ -104,7 +104,7 @@ describe('an overview', () => {
     expect(overviewOf(clusterOf(undefined, { 1: full, 2: full }), activity, NOW_MS).total.keys).toBe(10);
   });
 
-  test('names a key that gets much of all requests, and leaves out those that do not stand out', () => {
+  test('names a key that gets a large share of all requests, and omits the others', () => {
     const requests = (3_000 * BUSY_SPANS * SPAN_MS) / 1_000 / 2;
     const busiest = [
       { key: bytes('hot'), requests },
@@ -123,7 +123,7 @@ describe('an overview', () => {
   });
 });
 
-test('a page joins what is new to what it knows, thins out the hours before, and forgets what is older than a day', () => {
+test('a page merges new samples, downsamples the earlier hours, and drops what is older than a day', () => {
   const timeline = (times: readonly number[], reads: number) =>
     overviewOf(
       clusterOf(MAP),

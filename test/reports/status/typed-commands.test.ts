@@ -17,7 +17,7 @@ test.each([
   expect(typedBy(WAY, told)).toBe(whole);
 });
 
-test('only a cluster that commands would not find by themselves is named', () => {
+test('a cluster is named only if commands would not find it by default', () => {
   const nodes = ['10.0.0.1:7101', '10.0.0.2:7101'].map((clientAddress) => ({ nodeId: 'n1', up: true, clientAddress }));
   expect(endpointsFlag(nodes)).toBe(' --endpoints 10.0.0.1:7101,10.0.0.2:7101');
   expect(endpointsFlag([...nodes, { nodeId: 'n2', up: true, clientAddress: '127.0.0.1:7102' }])).toBe('');

@@ -39,7 +39,7 @@ async function client(...prefixes: string[]): Promise<Tracker> {
   return tracker;
 }
 
-test('a change waits until the clients are told', async () => {
+test('a write waits until the clients have been notified', async () => {
   await tracked.track(await client(), 'a');
   const recalls = watch.onChanged(Buffer.from('a'));
   await scheduler.advance(9);
@@ -58,7 +58,7 @@ test('a node that hangs is waited for once, and again when it has caught up', as
   expect([announced, watch.onChanged(Buffer.from('c')).length]).toEqual([['a', 'b'], 1]);
 });
 
-test('what nobody may have watched is dropped', async () => {
+test('keys whose changes may have been missed are invalidated', async () => {
   const tracker = await client();
   await tracked.track(tracker, 'a');
   topology.maybePublish();
@@ -68,7 +68,7 @@ test('what nobody may have watched is dropped', async () => {
   expect(announced).toEqual(['all', 'all', 'a']);
 });
 
-test('prefixes are told until the primary knows them, and what was read until then is dropped', async () => {
+test('prefixes are resent until the primary knows them, and earlier reads are invalidated', async () => {
   link.stands = false;
   await client('a');
   link.stands = true;
@@ -76,7 +76,7 @@ test('prefixes are told until the primary knows them, and what was read until th
   expect([announced, watch.isEmpty]).toEqual([['all'], false]);
 });
 
-test('the oldest keys are dropped to make room', async () => {
+test('the oldest keys are invalidated to free memory', async () => {
   const tracker = await client();
   for (let i = 0; i <= LIMITS.maxTrackedKeys; i++) void tracked.track(tracker, `${i}`);
   expect([announced[0], announced.length, watch.onChanged(Buffer.from('0'))]).toEqual([

@@ -64,7 +64,7 @@ beforeEach(() => {
   [elements, looks, served] = [0, 0, []];
 });
 
-test('a client that has waited longest is served at once, at whichever node, and nothing is left of the line', async () => {
+test('the longest-waiting client is served at once, on any node, and the queue is removed', async () => {
   for (const [i, node] of [c, a, b, c].entries()) await node.wait(`${i}`);
   await a.push();
   expect(served).toEqual(['0']);
@@ -73,7 +73,7 @@ test('a client that has waited longest is served at once, at whichever node, and
   expect(a.watch.isEmpty).toBe(true);
 });
 
-test('nobody looks while nothing happens, and one looks after a change that brings nothing', async () => {
+test('no client polls while nothing changes, and one retries after a change that yields nothing', async () => {
   for (const node of [a, b, c]) await node.wait('');
   looks = 0;
   await scheduler.advance(600_000);
@@ -82,13 +82,13 @@ test('nobody looks while nothing happens, and one looks after a change that brin
   expect(looks).toBe(1);
 });
 
-test('what has come before the client stands in line is found', async () => {
+test('an element that arrives before the client is queued is found', async () => {
   await a.push();
   await b.wait('late');
   expect(served).toEqual(['late']);
 });
 
-test('what comes while it finds nothing gives it another turn', async () => {
+test('an element that arrives during an empty attempt causes another attempt', async () => {
   let tries = 0;
   await b.wait('first', () => {
     if (tries++ > 0) return undefined;
@@ -99,7 +99,7 @@ test('what comes while it finds nothing gives it another turn', async () => {
   expect(served).toEqual(['first']);
 });
 
-test('after a take-over the order is what it was, whichever node hears of it first', async () => {
+test('the order survives a failover, whichever node learns of it first', async () => {
   await c.wait('first');
   await b.wait('second');
   await b.push();
@@ -111,7 +111,7 @@ test('after a take-over the order is what it was, whichever node hears of it fir
   expect([a.watch.takersOf(KEY), b.watch.takersOf(KEY)]).toEqual([0, 1]);
 });
 
-test('a client that has lost its link gets its place back', async () => {
+test('a client that has lost its link regains its queue position', async () => {
   await c.wait('first');
   await b.wait('second');
   c.links.get('a')?.close();
@@ -121,7 +121,7 @@ test('a client that has lost its link gets its place back', async () => {
   expect(served).toEqual(['first']);
 });
 
-test('a node that hangs holds others up once, however many wait there', async () => {
+test('a hung node delays the others once, however many clients wait there', async () => {
   for (let i = 0; i < 3; i++) await c.wait('hung', () => new Promise(() => undefined));
   await b.wait('next');
   await a.push();
@@ -129,7 +129,7 @@ test('a node that hangs holds others up once, however many wait there', async ()
   expect(served).toEqual(['next']);
 });
 
-test('a client that cannot ask the key keeps its turn', async () => {
+test('a client that cannot reach the key keeps its queue position', async () => {
   let tries = 0;
   await c.wait('first', () => (tries++ < 2 ? Promise.resolve('unsure') : undefined));
   await b.wait('second');
@@ -138,7 +138,7 @@ test('a client that cannot ask the key keeps its turn', async () => {
   expect(served).toEqual(['first']);
 });
 
-test('what is being taken when the time is over is not lost', async () => {
+test('an element that is being popped at the timeout is not lost', async () => {
   const wait = await b.wait(
     '',
     () => new Promise((resolve) => scheduler.after(10, () => resolve({ result: 'taken' }))),
@@ -149,7 +149,7 @@ test('what is being taken when the time is over is not lost', async () => {
   expect(served).toEqual(['taken']);
 });
 
-test('a client that reaches no line at all tries every few seconds', async () => {
+test('a client that reaches no queue retries every few seconds', async () => {
   b.follow('out of reach');
   await b.wait('alone');
   await a.push();

@@ -83,7 +83,7 @@ function request(stripe: number): DataMessage {
 }
 
 describe('a simulated data link', () => {
-  test('greets: both ends learn which process life is at the other', async () => {
+  test('has a handshake: both ends learn the incarnation of their peer', async () => {
     const { a, b, runFor } = twoNodes();
     await runFor(100);
     expect(a.told).toEqual(['connected n2/22']);
@@ -91,7 +91,7 @@ describe('a simulated data link', () => {
     expect(a.links.connectedTo(B)).toBe(22);
   });
 
-  test('brings messages in order and once', async () => {
+  test('delivers messages in order and once', async () => {
     const { a, b, runFor } = twoNodes();
     await runFor(100);
     for (let stripe = 0; stripe < 50; stripe++) {
@@ -102,7 +102,7 @@ describe('a simulated data link', () => {
     expect(b.stripes).toEqual(Array.from({ length: 50 }, (_, stripe) => stripe));
   });
 
-  test('holds messages back while a cut is short', async () => {
+  test('delays messages during a short partition', async () => {
     const { a, b, net, runFor } = twoNodes();
     await runFor(100);
     net.cut(A, B);
@@ -116,7 +116,7 @@ describe('a simulated data link', () => {
     expect(a.told).toEqual(['connected n2/22']);
   });
 
-  test('breaks when a cut lasts: both ends notice, what was under way is lost, and it is made anew', async () => {
+  test('breaks during a long partition: both ends notice, messages in flight are lost, and it reconnects', async () => {
     const { a, b, net, runFor } = twoNodes();
     await runFor(100);
     net.cut(B, A);
@@ -131,7 +131,7 @@ describe('a simulated data link', () => {
     expect(b.stripes).toEqual([]);
   });
 
-  test('leaves what has come to a paused process in its sockets', async () => {
+  test('leaves messages for a paused process in its sockets', async () => {
     const { a, b, runFor } = twoNodes();
     await runFor(100);
     b.thread.pause();
@@ -145,7 +145,7 @@ describe('a simulated data link', () => {
     expect(a.links.backlogBytes(B)).toBe(0);
   });
 
-  test('ends with the process at the other end', async () => {
+  test("closes when the peer's process exits", async () => {
     const { a, b, failures, runFor } = twoNodes();
     await runFor(100);
     b.thread.end();

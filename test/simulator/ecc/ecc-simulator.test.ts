@@ -3,17 +3,17 @@ import { describeFailure } from '../describe.js';
 import { run } from '../run.js';
 
 // Among what it evicts are fragments of values that are being written.
-test('under a small cap that large values fill while they are written, no node holds more than it may', async () => {
+test('no node exceeds a small memory limit while large values are being written', async () => {
   const report = await run(9879, 'ecc');
   expect(report.verdict.type, describeFailure(report)).toBe('passed');
 });
 
-test('whose turn still hangs when all is healed may be passed over (I24)', async () => {
+test('a client whose request still hangs after all faults are healed may be skipped (I24)', async () => {
   const report = await run(406, 'ecc');
   expect(report.verdict.type, describeFailure(report)).toBe('passed');
 });
 
-test('a run of ecc mode is the same again for the same seed', async () => {
+test('a run of ecc mode is deterministic for a seed', async () => {
   const first = await run(5, 'ecc');
   const second = await run(5, 'ecc');
   expect(first.verdict.type, describeFailure(first)).toBe('passed');

@@ -10,7 +10,7 @@ const check = ({ faults, invariants }: World): void => {
 };
 const OPTIONS: RunOptions = { check };
 
-test('what does not contribute to a failure is left out, and what is left fails in the same way', async () => {
+test('steps that do not contribute to a failure are removed, and the rest fails in the same way', async () => {
   let seed = 1;
   let failed = await run(seed, 'raft', OPTIONS);
   while (failed.verdict.type === 'passed') failed = await run(++seed, 'raft', OPTIONS);
@@ -33,7 +33,7 @@ test('what does not contribute to a failure is left out, and what is left fails 
 });
 
 test.each(['{}', '{"salt":"a"}', '{"salt":0,"seeds":1}', '{"salt":0,"strikes":["a"]}', '[]', '1'])(
-  'a cut that no search has made is refused: %s',
+  'a cut that no search has produced is refused: %s',
   (text) => {
     expect(() => parseCut(text)).toThrow(TypeError);
   },

@@ -7,8 +7,8 @@ import { editsOf, sourceWithBug } from './planting.mjs';
 
 const ALL = [...MUTATIONS, ...ECC_MUTATIONS];
 
-describe('the bugs that are planted', () => {
-  test.each(ALL)('$name applies to the sources as they are', async (mutation) => {
+describe('the planted bugs', () => {
+  test.each(ALL)('$name applies to the current sources', async (mutation) => {
     for (const edit of editsOf(mutation)) {
       const source = sourceWithBug(mutation.name, edit);
       expect(source).toContain(edit.put);
@@ -20,12 +20,12 @@ describe('the bugs that are planted', () => {
     expect(ALL.filter(({ scenario }) => scenario !== undefined && !SCENARIOS.has(scenario))).toEqual([]);
   });
 
-  test('each has a name of its own', () => {
+  test('each has a unique name', () => {
     const names = ALL.map(({ name }) => name);
     expect(new Set(names).size).toBe(names.length);
   });
 
-  test('one whose text is gone says so, with the file', () => {
+  test('one whose text is missing reports it, with the file', () => {
     const edit = { file: 'src/base/assert.ts', find: 'no such text', put: '' };
     expect(() => sourceWithBug('a-bug', edit)).toThrow(
       'a-bug does not apply: its text occurs 0 times in src/base/assert.ts.',

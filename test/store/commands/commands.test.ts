@@ -19,7 +19,7 @@ test('requests of every kind within the limits pass', () => {
   fc.assert(fc.property(someRequest, (request) => checkRequest(request)));
 });
 
-test('the largest of everything passes', () => {
+test('requests at the limits pass', () => {
   const longestKey = new Uint8Array(LIMITS.maxKeyBytes);
   checkRequest(set({ key: longestKey, value: new Uint8Array(LIMITS.maxValueBytes) }));
   checkRequest(set({ lifetime: { type: 'ttl', ttlMs: LIMITS.maxTtlMs } }));

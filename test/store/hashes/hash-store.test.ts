@@ -54,14 +54,14 @@ describe('a change', () => {
     expect(get(10_000)).toBeUndefined();
   });
 
-  test('of large fields keeps to them', () => {
+  test('of large fields rewrites only those', () => {
     const large = 'x'.repeat(100_000);
     for (let i = 0; i < 50; i++) change({ type: 'set', fields: [fieldNamed(i, `${large}${i}`)] });
     expect(written(() => change({ type: 'set', fields: [fieldNamed(50, 'small')] }))).toBeLessThan(500_000);
     for (let i = 0; i < 50; i++) expect(get(i)).toBe(`${large}${i}`);
   });
 
-  test('that takes the last field ends the key', () => {
+  test('that removes the last field deletes the key', () => {
     fill(0, 300);
     const names = Array.from({ length: 300 }, (_, i) => fieldNamed(i).name);
     expect(change({ type: 'remove', names })).toMatchObject({ count: 300, version: 0 });
@@ -77,14 +77,14 @@ describe('a transaction', () => {
   const transact = (requests: readonly KeyRequest[]): unknown =>
     store.apply({ type: 'transaction', key: KEY, unchanged: [], requests });
 
-  test('writes changes of one hash that follow each other once', () => {
+  test('writes consecutive changes of one hash once', () => {
     fill(0, 10);
     const changes = Array.from({ length: 1_000 }, (_, i) => setOne(i % 10, `changed ${i}`));
     expect(written(() => transact(changes))).toBeLessThan(1_000);
     expect([0, 9].map(get)).toEqual(['changed 990', 'changed 999']);
   });
 
-  test('that would write large fields again and again is refused before anything is done', () => {
+  test('that would rewrite large fields repeatedly is refused without effect', () => {
     change({ type: 'set', fields: [fieldNamed(0, 'x'.repeat(900_000))] });
     // The field of the first bucket is there whatever else comes to it.
     const among = Array.from({ length: 4_000 }, (_, i) => [
@@ -103,13 +103,13 @@ test('a hash that has lost most of its fields takes little memory, and is one re
   expect([0, 1, 2, 3, 4, 5].map(get)).toEqual([0, 1, 2, 3, 4].map((i) => `value of ${i}`).concat([undefined as never]));
 });
 
-test('a delete, and a value in its place, leave nothing of the largest hash', () => {
+test('a delete or an overwrite leaves nothing of the largest hash', () => {
   fill(0, 20_000);
   store.apply({ type: 'delete', key: KEY, condition: ALWAYS });
   expect(store.stats().bytesFor.live).toBe(0);
 });
 
-test('a scan finds every field exactly once that is there all the time, while buckets are split and joined', () => {
+test('a scan returns every field that exists throughout exactly once, while buckets are split and merged', () => {
   fc.assert(
     fc.property(
       fc.array(fc.tuple(fc.integer({ min: -2_000, max: 2_000 }), fc.integer({ min: 1, max: 400 }))),

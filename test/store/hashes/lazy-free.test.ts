@@ -78,7 +78,7 @@ describe('a large collection', () => {
     ['expires', expiring('h', 1), 0],
     ['is written over', setting('h'), 1],
     ['gives way to one that is renamed', renaming('small', 'h'), 0],
-  ])('%s by its head, and the rest goes in steps', (_, write, more) => {
+  ])('%s by its head, and the rest is freed in steps', (_, write, more) => {
     fill('small', 1);
     fill('h', 5_000);
     const before = records();
@@ -92,7 +92,7 @@ describe('a large collection', () => {
     expect(store.segmentStore.counters).toMatchObject({ keys: 1 + more, expiringBytes: 0 });
   });
 
-  test('that begins while the one before is cleared has nothing of it, and loses nothing', () => {
+  test('that is created while its predecessor is freed inherits nothing and loses nothing', () => {
     fill('h', 3_000);
     store.apply(deleting('h'));
     fill('h', 100);
@@ -101,7 +101,7 @@ describe('a large collection', () => {
     expect(rightFields('h')).toBe(100);
   });
 
-  test('is renamed by two records, with its time to live, and lives on beside a new one under its old name', () => {
+  test('is renamed by two records, with its TTL, and coexists with a new one under its old name', () => {
     fill('h', 1_000);
     store.apply(expiring('h', 50));
     const { table } = store.segmentStore.partition;
@@ -117,7 +117,7 @@ describe('a large collection', () => {
     expect(store.segmentStore.counters).toMatchObject({ keys: 1, expiringBytes: 0 });
   });
 
-  test('has more than a value may have, under a head that stays small', () => {
+  test('exceeds the size limit of a value, with a head that stays small', () => {
     fill('h', 70, 1_000_000);
     store.segmentStore.lookUp(bytes('h'), 0);
     expect(store.segmentStore.entry.storedBytes).toBeLessThan(32);
@@ -128,7 +128,7 @@ describe('a large collection', () => {
     });
   });
 
-  test('of release 0.2.0, with buckets in pieces, grows beyond the numbers that these have', () => {
+  test('of release 0.2.0, with fragmented buckets, grows beyond their record numbers', () => {
     store = new SegmentKvStore({ layout: new SegmentLayout([{ count: 1, bytes: 4_096 }]), maxKeyBytes: 16 });
     fill('h', 500, 600);
     rule();
@@ -141,7 +141,7 @@ describe('a large collection', () => {
     expect(records()).toBe(0);
   });
 
-  test('that is deleted makes room at once in a full store', () => {
+  test('that is deleted frees memory at once in a full store', () => {
     rule({ maxBytes: 4_000_000, policy: 'noeviction' });
     expect(() => fill('h', 10_000)).toThrow('no free memory');
     store.apply(deleting('h'));
@@ -150,7 +150,7 @@ describe('a large collection', () => {
   });
 });
 
-test('pages of a collection that has ended meanwhile do not begin another', () => {
+test('pages of a collection that was deleted meanwhile do not recreate it', () => {
   store.apply(changing('h', { type: 'edit', fields: [{ name: bytes('r'), value: bytes('') }], names: [], of: 'list' }));
   expect(records()).toBe(0);
 });
@@ -158,7 +158,7 @@ test('pages of a collection that has ended meanwhile do not begin another', () =
 describe('eviction', () => {
   beforeEach(() => rule({ maxBytes: 4_000_000, policy: 'lru', keepsLarge: true }));
 
-  test('takes strings and what has a time to live, and leaves collections that have none, however cold', () => {
+  test('evicts strings and keys with a TTL, and keeps collections without one, however cold', () => {
     fill('small', 1);
     fill('old name', 1_000);
     store.apply(renaming('old name', 'large'));
@@ -172,7 +172,7 @@ describe('eviction', () => {
     settle();
   });
 
-  test('takes these as well when nothing else is left, each as a whole', () => {
+  test('evicts those too when nothing else is left, each as a whole', () => {
     for (let i = 0; i < 100; i++) fill(`h${i}`, 100);
     const left = Array.from({ length: 100 }, (_, i) => rightFields(`h${i}`));
     expect(new Set(left)).toEqual(new Set([0, 100]));

@@ -49,7 +49,7 @@ test('a log of an earlier cluster version keeps its layout and its limit', () =>
   expect([hash.get('a'), hash.get('b')]).toEqual([large('a'), large('b', 2e6)]);
 });
 
-test('fields whose names collide are told apart, and are scanned together', ({ onTestFinished }) => {
+test('fields whose names collide are distinguished, and are scanned together', ({ onTestFinished }) => {
   const spy = vi.spyOn(StoredHash.prototype, 'tagOf').mockReturnValue(7);
   onTestFinished(() => spy.mockRestore());
   const hash = new Hash();

@@ -103,7 +103,7 @@ describe('the hash index', () => {
     );
   });
 
-  it('stays within 12 bytes an entry from 20 thousand entries on, and gives the memory back', () => {
+  it('stays within 12 bytes an entry from 20 thousand entries on, and releases the memory', () => {
     const index = new HashIndex();
     const prng = new Prng(3);
     const tags: number[] = [];
@@ -122,7 +122,7 @@ describe('the hash index', () => {
     expect(index.heldBytes).toBeLessThan(32_000);
   });
 
-  it('finds every entry when one bucket is filled to its load limit again and again', () => {
+  it('finds every entry when one bucket repeatedly reaches its load limit', () => {
     const index = new HashIndex();
     for (let i = 0; i < 12_000; i++) {
       index.insert(i, i + 1);

@@ -63,7 +63,7 @@ describe('the tag of a key', () => {
     expect(tags.size).toBe(64);
   });
 
-  it('spreads counted keys over all parts of the range', () => {
+  it('spreads sequential keys over the whole range', () => {
     const hash = new SipKeyHash({ low: 7, high: 8 });
     const counts = new Array<number>(64).fill(0);
     for (let i = 0; i < 64_000; i++) {

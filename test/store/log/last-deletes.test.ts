@@ -18,7 +18,7 @@ test('only plain deletes at the end are taken out', () => {
   });
 });
 
-test('every key that is left is known, whatever its length', () => {
+test('every remaining key is recognized, whatever its length', () => {
   const keys = [1, 2, 127, 128, 129, 1_000, 3].map((length) => 'k'.repeat(length));
   const deletes = deletesOf(keys);
   expect(deletes.execute(new MapStore(), 1)).toBe(true);
@@ -26,7 +26,7 @@ test('every key that is left is known, whatever its length', () => {
   expect(deletes.execute(new MapStore(), keys.length - 1)).toBe(false);
 });
 
-test('few other keys are taken for one of 200,000', () => {
+test('there are few false positives among 200,000 keys', () => {
   const deletes = deletesOf(Array.from({ length: 200_000 }, (_, i) => `bull:mail:${i}`));
   const others = Array.from({ length: 10_000 }, (_, i) => Buffer.from(`session:${i}`));
   expect(others.filter((key) => deletes.mayHave(key)).length).toBeLessThan(200);

@@ -64,7 +64,7 @@ const stores: readonly [string, () => KvStore][] = [
 describe.each(stores)('a large value in a %s', (_, newStore) => {
   const value = fill(700 * KIB, 3);
 
-  test('is there when it is finished, and not before', () => {
+  test('is visible only once it is finished', () => {
     const store = newStore();
     store.apply({ type: 'append', key: key('k'), value: key('old') });
     expect(store.apply(piece(1, 'k', value, 0, 500 * KIB))).toBeUndefined();
@@ -75,7 +75,7 @@ describe.each(stores)('a large value in a %s', (_, newStore) => {
     expect(valueOf(store, 'k')?.equals(value)).toBe(true);
   });
 
-  test('is put together from pieces in order, each taken once, and not finished before all are there', () => {
+  test('is assembled from pieces in order, each applied once, and cannot be finished before all have arrived', () => {
     const store = newStore();
     const [a, b, c] = [0, 300 * KIB, 600 * KIB].map((at) => piece(1, 'k', value, at, at + 300 * KIB));
     for (const each of [b, a, c, a, b, b]) if (each !== undefined) expect(store.apply(each)).toBeUndefined();
@@ -90,7 +90,7 @@ describe.each(stores)('a large value in a %s', (_, newStore) => {
     expect(store.stats().bytesFor.live).toBe(0);
   });
 
-  test('is decided on what is there when it is finished', () => {
+  test('has its condition evaluated when it is finished', () => {
     const store = newStore();
     store.apply(piece(1, 'k', value, 0, value.length));
     store.apply({ type: 'append', key: key('k'), value: key('first') });
@@ -121,7 +121,7 @@ describe.each(stores)('a large value in a %s', (_, newStore) => {
     }
   });
 
-  test('goes on after a snapshot as if there had been none', () => {
+  test('continues across a snapshot', () => {
     const store = newStore();
     store.apply(piece(1, 'k', value, 0, 300 * KIB));
     store.apply(piece(2, 'gone', value, 5, 10));
@@ -137,7 +137,7 @@ describe.each(stores)('a large value in a %s', (_, newStore) => {
   });
 });
 
-test('a value for which there is no room under the cap is refused with its first piece, and takes none', () => {
+test('a value that does not fit the memory limit is refused at its first piece, and uses no memory', () => {
   const store = new SegmentKvStore();
   store.setMemoryRules({ maxBytes: 4 * 1024 * KIB, policy: 'noeviction' });
   const value = fill(5 * 1024 * KIB, 1);
@@ -148,7 +148,7 @@ test('a value for which there is no room under the cap is refused with its first
 
 const whole = fill(60 * 40 * KIB, 9);
 
-test('several at a time, finished, dropped, flushed and evicted in any order: both stores answer alike', () => {
+test('concurrent uploads are finished, dropped, flushed and evicted in any order: both stores reply identically', () => {
   const step = fc.record({
     act: fc.constantFrom('piece', 'piece', 'piece', 'finish', 'append', 'drop', 'flush', 'small', 'term'),
     upload: fc.integer({ min: 1, max: 3 }),

@@ -50,7 +50,7 @@ test('the start of a pause of expiry is decoded', () => {
   );
 });
 
-test('what was encoded is decoded', () => {
+test('a batch round-trips', () => {
   fc.assert(
     fc.property(someBatch, (batch) => {
       expect(decodeWriteBatch(encodeWriteBatch(batch))).toEqual(batch);
@@ -65,7 +65,7 @@ test('a batch without writes only carries the time', () => {
   });
 });
 
-test('every batch that was cut short is refused', () => {
+test('every truncated batch is refused', () => {
   fc.assert(
     fc.property(someBatch, (batch) => {
       const bytes = encodeWriteBatch(batch);
@@ -77,7 +77,7 @@ test('every batch that was cut short is refused', () => {
   );
 });
 
-test('bytes behind the batch are refused', () => {
+test('trailing bytes are refused', () => {
   const bytes = encodeWriteBatch({ ...headerAt(1), writes: [{ type: 'flush' }] });
   expect(() => decodeWriteBatch(Uint8Array.of(...bytes, 0))).toThrow(new MalformedBytes('1 bytes too many'));
 });
@@ -98,7 +98,7 @@ test('a format, kind, policy, lifetime or condition of a later version is refuse
   expect(() => decodeWriteBatch(batch(2, 0, 0, 0, 1, 2, 1, 65, 9))).toThrow('condition of unknown kind 9');
 });
 
-test('a finish that finishes a finish is refused, however deep', () => {
+test('a nested finish is refused, at any depth', () => {
   const head = encodeWriteBatch({ ...headerAt(1), writes: [] });
   const finish = [8, 1, 1];
   const nested = Array.from({ length: 50_000 }, () => finish).flat();
@@ -109,11 +109,11 @@ test('a finish that finishes a finish is refused, however deep', () => {
   expect(() => decodeWriteBatch(deep)).toThrow(MalformedBytes);
 });
 
-test('the entry of somebody else is refused', () => {
+test('an entry of another kind is refused', () => {
   expect(() => decodeWriteBatch(Uint8Array.of(ENTRY_KIND.members, 1, 0, 0))).toThrow('not a write batch');
 });
 
-test('a write adds no more to a batch than is reckoned with when batches are cut', () => {
+test('a write adds no more to a batch than its size estimate', () => {
   const empty = encodeWriteBatch({ ...headerAt(0), writes: [] }).length;
   fc.assert(
     fc.property(someWrite, (write) => {

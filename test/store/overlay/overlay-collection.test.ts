@@ -37,7 +37,7 @@ function filled(pattern: string, numbers: readonly number[], place: number): str
   return words.join(' ');
 }
 
-test.each(COMMANDS)('commands like %s come to the same in one script as each in its own', (...own) => {
+test.each(COMMANDS)('commands like %s have the same result in one script as in separate ones', (...own) => {
   const pattern = fc.constantFrom(...own, ...own, ...own, ...OF_ANY);
   const call = fc.tuple(pattern, fc.array(fc.nat(11), { minLength: 8, maxLength: 8 }));
   fc.assert(

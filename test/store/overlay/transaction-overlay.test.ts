@@ -63,7 +63,7 @@ const someRequest = fc
   .filter((request) => !('condition' in request) || request.condition.type !== 'version')
   .map((request): KeyRequest => ({ ...request, key: KEY }));
 
-test('whatever is asked, the draft answers as the store would, and leaves the same', () => {
+test('for random requests, the overlay replies like the store and leaves the same state', () => {
   fc.assert(
     fc.property(
       fc.array(someRequest, { maxLength: 8 }),
@@ -88,7 +88,7 @@ test('whatever is asked, the draft answers as the store would, and leaves the sa
   );
 });
 
-test('collections that change, end and take the names of each other are left as the store would have them', () => {
+test('collections that are changed, deleted and renamed end up as in the store', () => {
   const keys = ['h', 'other', 'third'].map(bytes);
   const key = fc.constantFrom(...keys);
   const fields = Array.from({ length: 8 }, (_, i) => ({ name: bytes(`large ${i}`), value: new Uint8Array(300) }));
@@ -120,7 +120,7 @@ test('collections that change, end and take the names of each other are left as 
   );
 });
 
-test('a field that changes again and again is written once', () => {
+test('a field that changes repeatedly is written once', () => {
   const setting = (value: string): KeyRequest => {
     return {
       type: 'change-hash',

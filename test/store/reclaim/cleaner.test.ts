@@ -8,7 +8,7 @@ import { bytes, patterned, smallStore } from '../store-fixture.js';
 const KEYS = 400;
 const deadBytes = ({ partition }: SegmentStore): number => partition.table.writtenBytes - partition.table.liveBytes;
 
-it('a small store that is cleaned at rest moves little while it is written to, and gives the memory back then', () => {
+it('a small store moves little while it is written to, and releases the memory when it is cleaned while idle', () => {
   const atOnce = smallStore({ layout: STANDARD_LAYOUT });
   const atRest = smallStore({ layout: STANDARD_LAYOUT, cleansAtRest: true });
   let mostDead = 0;

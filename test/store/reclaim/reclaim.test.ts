@@ -22,7 +22,7 @@ class CountingMoves extends Mirror {
 
 const relieve = (store: SegmentStore): boolean => store.relieve(0, BUDGET_BYTES, { isLastResort: true });
 
-it('what is all being written stays where it is, when the dead bytes beside it are gone', () => {
+it('a value that is being written is not moved when the dead bytes beside it are reclaimed', () => {
   const store = smallStore({ policy: 'lru' });
   for (let i = 0; i < 20; i++) store.set(bytes(`key-${i}`), patterned(300, i), i, 0);
   const run = store.beginRun(bytes('large'), 30_000, 0);
@@ -42,7 +42,7 @@ it('what is all being written stays where it is, when the dead bytes beside it a
   expect(store.entry.valueBytes).toBe(30_000);
 });
 
-it('a value that comes in pieces keeps a key of its own, whatever becomes of the bytes that named it', () => {
+it("a chunked value copies its key, so the caller's bytes may change", () => {
   const store = smallStore({});
   const key = Buffer.from('large');
   const run = store.beginRun(key, 30_000, 0);
@@ -52,7 +52,7 @@ it('a value that comes in pieces keeps a key of its own, whatever becomes of the
   expect(store.lookUp(bytes('large'), 0)).toBe('hit');
 });
 
-it('a cold value ends though it lies behind what is being written, which stays where it is', () => {
+it('a cold value is evicted although it lies after a value that is being written, which is not moved', () => {
   let moves: CountingMoves | undefined;
   const store = smallStore({ policy: 'lru', intercept: (partition) => (moves = new CountingMoves(partition)) });
   const run = store.beginRun(bytes('large'), 100_000, 0);
@@ -86,7 +86,7 @@ describe('with lru, a step', () => {
     expect(has(store, VALUES - 1)).toBe(true);
   });
 
-  it('moves no more than a segment holds, and makes room all the same, though everything was read', () => {
+  it("moves at most one segment's bytes, and still frees memory although everything was read", () => {
     let moves: CountingMoves | undefined;
     const store = filled((partition) => (moves = new CountingMoves(partition)));
     for (let i = 0; i < VALUES; i++) store.touch(key(i));
@@ -97,7 +97,7 @@ describe('with lru, a step', () => {
   });
 });
 
-it('the only value of a partition is spared once, and does not go round from segment to segment', () => {
+it('the only value of a partition is spared once, and is not moved from segment to segment forever', () => {
   let moves: CountingMoves | undefined;
   const store = smallStore({ policy: 'lru', intercept: (partition) => (moves = new CountingMoves(partition)) });
   store.cap.share({
@@ -118,7 +118,7 @@ it('the only value of a partition is spared once, and does not go round from seg
   expect(moves?.movedBytes).toBeLessThanOrEqual(liveBytes);
 });
 
-it('a bit that flips in the length of a dead record, while its segment is being cleaned, ends that', () => {
+it('a bit that flips in the length of a dead record aborts the cleaning of its segment', () => {
   const store = smallStore();
   const { partition, cleaner } = store;
   partition.checksBytes = true;
@@ -136,7 +136,7 @@ it('a bit that flips in the length of a dead record, while its segment is being 
   expect(partition.table.get(number).isRaw).toBe(false);
 });
 
-it('a bit that flips in the length of a dead record, while its segment is being evicted, ends that', () => {
+it('a bit that flips in the length of a dead record aborts the eviction of its segment', () => {
   const store = smallStore();
   const { partition, evictor, cap } = store;
   partition.checksBytes = true;

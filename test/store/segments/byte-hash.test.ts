@@ -37,7 +37,7 @@ describe('the checksum of segments', () => {
     );
   });
 
-  it('of nothing is that of the reference implementation', () => {
+  it('of empty input is that of the reference implementation', () => {
     expect(hashBytes(new Uint8Array(0), 0, 0)).toBe(0x02cc5d05);
   });
 

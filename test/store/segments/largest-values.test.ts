@@ -5,7 +5,7 @@ import { finished } from '../../../src/base/paced.js';
 import { LargestValues } from '../../../src/store/segments/largest-values.js';
 import { bytes, patterned, smallStore } from '../store-fixture.js';
 
-test('the largest values are found, those in fragments too, and forgotten when they have ended', () => {
+test('the largest values are found, including fragmented ones, and forgotten when they are removed', () => {
   const store = smallStore();
   for (let i = 0; i < 2_000; i++) store.set(bytes(`key-${i}`), patterned(100, i), i, 0);
   store.set(bytes('large'), patterned(60_000, 1), 1, 0);

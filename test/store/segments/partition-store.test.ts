@@ -37,7 +37,7 @@ function read(store: PartitionStore, key: string): string | undefined {
 }
 
 describe('the partition store', () => {
-  it('shows a record when it is put, not when its bytes are appended', () => {
+  it('exposes a record when it is put, not when its bytes are appended', () => {
     const store = emptyStore();
     store.open(1);
     const location = append(store, 1, 'k', 'v');
@@ -47,7 +47,7 @@ describe('the partition store', () => {
     expect(read(store, 'k')).toBe('v');
   });
 
-  it('takes an uncommitted suffix back without a trace', () => {
+  it('rolls an uncommitted suffix back completely', () => {
     const store = emptyStore();
     store.open(1);
     put(store, 1, 'a', 'stays');
@@ -97,7 +97,7 @@ describe('the partition store', () => {
     expect(() => store.seal(3, 9)).toThrow('a sealed segment was open');
   });
 
-  it('leaves a look-up unsettled when a record with the tag lies in a segment whose bytes are elsewhere', () => {
+  it('leaves a lookup unresolved when a record with the tag is in a non-resident segment', () => {
     const store = emptyStore();
     store.open(1);
     const location = put(store, 1, 'k', 'v');
@@ -113,7 +113,7 @@ describe('the partition store', () => {
     expect(store.unsettled).toBe(0);
   });
 
-  it('removes and supersedes records whose bytes are elsewhere, by tag, location and size', () => {
+  it('removes and supersedes non-resident records, by tag, location and size', () => {
     const store = emptyStore();
     store.open(1);
     const old = put(store, 1, 'k', 'old');
@@ -134,7 +134,7 @@ describe('the partition store', () => {
     expect(store.index.size).toBe(1);
   });
 
-  it('refuses restored bytes that are not those that were sealed', () => {
+  it('refuses restored bytes that differ from the sealed ones', () => {
     const store = emptyStore();
     store.open(1);
     put(store, 1, 'k', 'v');
@@ -157,7 +157,7 @@ describe('the partition store', () => {
     expect(emptyStore().restoreSegment(image)).toBe(false);
   });
 
-  it('takes memory for an open segment in doubling steps, zero behind the last record', () => {
+  it('allocates an open segment in doubling steps, zeroed after the last record', () => {
     const store = emptyStore();
     store.open(5);
     const segment = store.table.get(5);

@@ -17,7 +17,7 @@ const length = fc.oneof(fc.nat({ max: 200 }), fc.constantFrom(127, 128, 16_383, 
 const number48 = fc.oneof(fc.nat(), fc.constantFrom(0, 2 ** 16, 2 ** 32 - 1, 2 ** 32, MAX_48_BITS));
 
 describe('a record', () => {
-  it('reads back as it was written, whatever its lengths, and takes the bytes that were planned', () => {
+  it('round-trips at any lengths, and has the planned size', () => {
     fc.assert(
       fc.property(kind, length, length, number48, number48, fc.nat(), fc.nat({ max: 30 }), (...fields) => {
         const [kind, keyBytes, valueBytes, version, expiresAtMs, number, at] = fields;
@@ -54,7 +54,7 @@ describe('a record', () => {
     expect(recordBytes(RECORD_VALUE, 8, 9, false)).toBe(28);
   });
 
-  it('fits the room that its largest value was computed for, and wastes a few bytes of it at most', () => {
+  it('fits the space that its largest value was computed for, and wastes at most a few bytes', () => {
     fc.assert(
       fc.property(
         kind,

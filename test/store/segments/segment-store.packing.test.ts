@@ -29,7 +29,7 @@ function kindOf(name: string): number {
   return store.partition.found.kind;
 }
 
-test('a packed value is read, measured, copied and pinned as it was written', () => {
+test('a compressed value is read, measured, copied and pinned as it was written', () => {
   put('k', valueOf(1), 5);
   expect(kindOf('k')).toBe(RECORD_PACKED);
   const { entry } = store;
@@ -42,7 +42,7 @@ test('a packed value is read, measured, copied and pinned as it was written', ()
   expect(entry.pin().parts).toEqual([valueOf(1)]);
 });
 
-test('it gets another time to end, and stays packed', () => {
+test('it stays compressed when its expiry time changes', () => {
   put('k', valueOf(1), 5);
   expect(store.setExpiry(bytes('k'), NOW + 50, 5, NOW)).toBe(true);
   expect(kindOf('k')).toBe(RECORD_PACKED);
@@ -67,7 +67,7 @@ describe('with a new dictionary', () => {
     return steps;
   }
 
-  test('all values are packed with it, in small steps, and the old one may go', () => {
+  test('all values are recompressed in small steps, and the old dictionary can be dropped', () => {
     KEYS.forEach((name, i) => put(name, valueOf(i), i + 1, i % 3 === 0 ? NOW + 9_000 : 0));
     put('plain', bytes('short'), 900);
     packer.take([{ number: 2, bytes: bytes(`and more ${COMMON}`) }], 2);
@@ -82,7 +82,7 @@ describe('with a new dictionary', () => {
     expect(kindOf('plain')).toBe(RECORD_VALUE);
   });
 
-  test('a value that would not gain from it any more is stored as it is', () => {
+  test('a value that no longer compresses is stored uncompressed', () => {
     put('k', valueOf(1), 5);
     packer.take([{ number: 2, bytes: bytes('nothing of the kind') }], 2);
     repackAll();
@@ -90,7 +90,7 @@ describe('with a new dictionary', () => {
     expect(store.entry.value()).toEqual(valueOf(1));
   });
 
-  test('what was stored before there was any is packed, too', () => {
+  test('values from before the first dictionary are compressed too', () => {
     const before = new ValuePacker();
     store.set(bytes('k'), valueOf(1), 5, NOW);
     const repacking = new Repacking(before);

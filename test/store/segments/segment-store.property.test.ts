@@ -258,7 +258,7 @@ describe('the segment store answers like a Map', () => {
     check(() => smallStore({ hash: collidingHash(3) }), 150);
   });
 
-  it('under a cap that refuses, and a refused write disturbs no key', () => {
+  it('under a memory limit that refuses writes, and a refused write changes no key', () => {
     let refusals = 0;
     check(
       () => smallStore({ maxBytes: 90_000, policy: 'noeviction' }),
@@ -271,7 +271,7 @@ describe('the segment store answers like a Map', () => {
     expect(refusals).toBeGreaterThan(0);
   });
 
-  it.each<EvictionPolicy>(['lru', 'ttl'])('under a cap with policy %s, apart from what is evicted', (policy) => {
+  it.each<EvictionPolicy>(['lru', 'ttl'])('under a memory limit with policy %s, apart from evicted keys', (policy) => {
     check(
       () => smallStore({ maxBytes: 90_000, policy }),
       200,
@@ -279,7 +279,7 @@ describe('the segment store answers like a Map', () => {
     );
   });
 
-  it('while the cap moves up and down', () => {
+  it('while the memory limit changes', () => {
     const capStep = fc.record({ type: fc.constant('cap' as const), maxBytes: fc.integer({ min: 1000, max: 200_000 }) });
     const mixed = fc.array(fc.oneof({ weight: 15, arbitrary: step }, capStep), {
       minLength: 50,
@@ -299,7 +299,7 @@ describe('the segment store answers like a Map', () => {
 });
 
 describe('replicas', () => {
-  it('that are told the same location commands hold byte-identical stores', () => {
+  it('that apply the same location commands hold byte-identical stores', () => {
     let mirror: Mirror | undefined;
     fc.assert(
       fc.property(steps, fc.constantFrom<EvictionPolicy>('noeviction', 'lru', 'ttl'), (list, policy) => {
@@ -316,7 +316,7 @@ describe('replicas', () => {
     );
   });
 
-  it('that apply the same log decide alike, on memory laid out differently', () => {
+  it('that apply the same log decide identically, with different memory layouts', () => {
     fc.assert(
       fc.property(steps, fc.constantFrom<EvictionPolicy>('noeviction', 'lru', 'ttl'), (list, policy) => {
         const one = new Play(smallStore({ maxBytes: 120_000, policy }));

@@ -29,8 +29,8 @@ function segmentBytes(store: SegmentStore): number {
   return liveBytes + deadBytes + unusedBytes;
 }
 
-describe('a glance', () => {
-  it('is not sure about a key that shares its tag with another one', () => {
+describe('a peek', () => {
+  it('is inconclusive for a key that shares its tag with another', () => {
     const store = smallStore({ hash: collidingHash(1) });
     expect(store.glance(bytes('a'))).toBe('miss');
     store.set(bytes('a'), bytes('1'), 1, 0);
@@ -39,7 +39,7 @@ describe('a glance', () => {
     expect(store.entry.copyOfValue()).toEqual(bytes('1'));
   });
 
-  it('sees a bit that has flipped in what is sealed', () => {
+  it('detects a flipped bit in a sealed segment', () => {
     const store = smallStore();
     store.partition.checksBytes = true;
     store.set(bytes('k'), bytes('value'), 1, 0);
@@ -68,7 +68,7 @@ describe('keys and values at their limits', () => {
     expect(store.partition.table.liveBytes).toBe(0);
   });
 
-  it('an empty value is there, and not the same as none', () => {
+  it('an empty value exists, and differs from a missing one', () => {
     const store = standardStore();
     store.set(bytes('k'), new Uint8Array(0), 1, 0);
     expect(store.lookUp(bytes('k'), 0)).toBe('hit');
@@ -76,7 +76,7 @@ describe('keys and values at their limits', () => {
     expect(store.lookUp(bytes('other'), 0)).toBe('miss');
   });
 
-  it('a value of exactly the limit is taken, one byte more is refused and changes nothing', () => {
+  it('a value of exactly the limit is accepted; one byte more is refused and changes nothing', () => {
     const store = standardStore({ maxValueBytes: 300_000 });
     const value = patterned(300_000, 1);
     store.set(bytes('k'), value, 1, 0);
@@ -92,7 +92,7 @@ describe('keys and values at their limits', () => {
     expect(setting).toThrow(expect.objectContaining({ code: 'KEY_TOO_LARGE' }) as Error);
   });
 
-  it('a value of 64 MiB comes back whole, also in pinned parts', () => {
+  it('a value of 64 MiB is read back whole, also in pinned parts', () => {
     const store = standardStore();
     const value = patterned(LIMITS.maxValueBytes, 5);
     store.set(bytes('large'), value, 1, 0);
@@ -119,7 +119,7 @@ describe('time', () => {
     expect(store.clockMs).toBe(2000);
   });
 
-  it('removes expired values that nobody asks for and gives their memory back', () => {
+  it('removes expired values that are never read, and releases their memory', () => {
     const store = smallStore();
     for (let i = 0; i < 2000; i++) store.set(bytes(`key-${i}`), patterned(100, i), i, 0, 1000 + i);
     const held = store.partition.table.chargedBytes;
@@ -130,7 +130,7 @@ describe('time', () => {
   });
 });
 
-describe('the memory cap', () => {
+describe('the memory limit', () => {
   it('smaller than one record refuses everything, under every policy', () => {
     for (const policy of ['noeviction', 'lru', 'ttl'] as const) {
       for (const maxBytes of [0, 10, 5000]) {
@@ -152,7 +152,7 @@ describe('the memory cap', () => {
     for (let i = 0; i < 100; i++) expect(valueOf(store, bytes(`key-${i}`))).toEqual(patterned(1000, i));
   });
 
-  it('with noeviction, lowered below what is held, refuses growth and still serves reads, deletes and smaller values', () => {
+  it('with noeviction, lowered below the used memory, refuses growth and still serves reads, deletes and smaller values', () => {
     const store = smallStore({ maxBytes: 500_000 });
     for (let i = 0; i < 300; i++) store.set(bytes(`key-${i}`), patterned(1000, i), i, 0);
     store.setCap(100_000, 'noeviction');
@@ -165,7 +165,7 @@ describe('the memory cap', () => {
     expect(store.cap.chargedBytes).toBeLessThanOrEqual(100_000);
   });
 
-  it('with lru, lowered below what is held, is reached in small steps', () => {
+  it('with lru, lowered below the used memory, is reached in small steps', () => {
     const store = standardStore({ maxBytes: 40 * MIB, policy: 'lru' });
     for (let i = 0; i < 30_000; i++) store.set(bytes(`key-${i}`), patterned(1000, 1), i, 0);
     store.setCap(8 * MIB, 'lru');
@@ -206,7 +206,7 @@ describe('the memory cap', () => {
     },
   );
 
-  it('with lru keeps a hash that is read again, though it fills many segments', () => {
+  it('with lru keeps a hash that is read repeatedly, although it fills many segments', () => {
     const store = standardStore();
     store.setCap(4 * MIB, 'lru', true);
     const hash = bytes('hash');
@@ -225,7 +225,7 @@ describe('the memory cap', () => {
     expect(store.lookUp(hash, 0)).toBe('miss');
   });
 
-  it('with lru keeps what is read again and ends what is not', () => {
+  it('with lru keeps keys that are read again and evicts the others', () => {
     const store = standardStore({ maxBytes: 4 * MIB, policy: 'lru' });
     const hot = Array.from({ length: 200 }, (_, i) => bytes(`hot-${i}`));
     let version = 0;
@@ -239,7 +239,7 @@ describe('the memory cap', () => {
     expect(accountOf(store).totalBytes).toBeLessThan(4.2 * MIB);
   });
 
-  it('with ttl ends what expires soon, nothing that does not expire, and refuses when only that is left', () => {
+  it('with ttl evicts keys that expire soon, never those without a TTL, and refuses when only those are left', () => {
     const store = standardStore({ maxBytes: 4 * MIB, policy: 'ttl' });
     let version = 0;
     for (let i = 0; i < 1000; i++) store.set(bytes(`stays-${i}`), patterned(500, 1), ++version, 0);
@@ -263,7 +263,7 @@ describe('the memory cap', () => {
 });
 
 describe('memory', () => {
-  it('is at least 85% live under endless overwriting, without a cap', () => {
+  it('is at least 85% live under endless overwriting, without a limit', () => {
     const store = standardStore();
     const prng = new Prng(1);
     let version = 0;
@@ -276,7 +276,7 @@ describe('memory', () => {
     expect(least).toBeGreaterThan(0.85);
   });
 
-  it('comes back when everything is deleted', () => {
+  it('is released when everything is deleted', () => {
     const store = standardStore();
     for (let i = 0; i < 50_000; i++) store.set(bytes(`key-${i}`), patterned(300, 1), i, 0);
     for (let i = 0; i < 50_000; i++) store.delete(bytes(`key-${i}`), 0);
@@ -314,7 +314,7 @@ describe('memory', () => {
   });
 });
 
-describe('a look-up', () => {
+describe('a lookup', () => {
   it('gives a view that is valid until the next change, and changes nothing', () => {
     const store = smallStore();
     store.set(bytes('k'), bytes('value'), 7, 0);
@@ -327,7 +327,7 @@ describe('a look-up', () => {
     expect(hashOfStore(store)).toBe(before);
   });
 
-  it('copies a large value to where the caller wants it', () => {
+  it("copies a large value into the caller's buffer", () => {
     const store = smallStore();
     const value = patterned(50_000, 3);
     store.set(bytes('k'), value, 1, 0);

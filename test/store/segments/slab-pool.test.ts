@@ -6,7 +6,7 @@ import { SLAB_BYTES, type Block, SlabPool } from '../../../src/store/segments/sl
 const KIB = 1024;
 
 describe('the slab pool', () => {
-  it('hands out blocks that never overlap, of shared memory, through any order of allocating and freeing', () => {
+  it('allocates blocks of shared memory that never overlap, in any order of allocating and freeing', () => {
     fc.assert(
       fc.property(fc.nat(), (seed) => {
         const prng = new Prng(seed);
@@ -41,7 +41,7 @@ describe('the slab pool', () => {
     );
   });
 
-  it('keeps a freed block as it is while somebody has it pinned', () => {
+  it('keeps a freed block intact while it is pinned', () => {
     const pool = new SlabPool();
     const block = pool.allocate(8 * KIB);
     block.bytes.fill(7);
@@ -85,7 +85,7 @@ describe('the slab pool', () => {
     expect(pool.regionBytes).toBe(0);
   });
 
-  it('hands out what came free before it takes more from the machine, whatever sizes come and go', () => {
+  it('reuses freed blocks before it allocates more from the system, for any mix of sizes', () => {
     const prng = new Prng(7);
     const pool = new SlabPool();
     const held: Block[] = [];
@@ -104,7 +104,7 @@ describe('the slab pool', () => {
     expect(most).toBeLessThan(40 * 1024 * KIB * 1.2);
   });
 
-  it('takes blocks of every size back and gives their memory out again', () => {
+  it('frees blocks of every size and reuses their memory', () => {
     const pool = new SlabPool();
     let first = 0;
     const sizes = [4, 8, 16, 32, 64, 128, 256].map((kib) => kib * KIB);
@@ -119,7 +119,7 @@ describe('the slab pool', () => {
     }
   });
 
-  it('gives a slab back when nothing of it is in use and others have room, but neither the last nor the small ones that it began with', () => {
+  it('releases an unused slab when others have space, except the last one and the small initial ones', () => {
     const pool = new SlabPool();
     const regionsOfSlab = SLAB_BYTES / (256 * KIB);
     const blocks = Array.from({ length: 4 * regionsOfSlab }, () => pool.allocate(256 * KIB));

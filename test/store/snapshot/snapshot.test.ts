@@ -53,7 +53,7 @@ function load(frames: Iterable<Uint8Array>, target: SegmentStore): SegmentStore 
 }
 
 describe('a snapshot', () => {
-  it('restores a store with the same state hash, which then decides alike', () => {
+  it('restores a store with the same state hash, which then decides identically', () => {
     fc.assert(
       fc.property(fc.nat(), fc.nat({ max: 600 }), fc.constantFrom(...POLICIES), (seed, count, policy) => {
         const maxBytes = policy === 'noeviction' ? 10_000_000 : 150_000;
@@ -97,7 +97,7 @@ describe('a snapshot', () => {
     },
   );
 
-  it('shows the state at the cut though changes go on while it is streamed', () => {
+  it('shows the state at the cut although changes continue while it is streamed', () => {
     const store = smallStore();
     const changes = new Changes(7);
     changes.apply([store], 500);
@@ -116,7 +116,7 @@ describe('a snapshot', () => {
     snapshot.release();
   });
 
-  it('holds little that the store has given up, though everything is written over while it is streamed', () => {
+  it('retains little freed memory, although everything is overwritten while it is streamed', () => {
     const store = smallStore();
     let version = 0;
     const write = (key: number): void => void store.set(bytes(`key-${key}`), patterned(400, key), ++version, 1000, 0);

@@ -28,7 +28,7 @@ function set(key: string, lifetime = FOREVER, bytes = 1): void {
   keyEvents.onWrite(request, store.apply(request), 0);
 }
 
-test('a write looks at the table once, and not at all while it is empty', () => {
+test('a write checks the table once, and not at all while it is empty', () => {
   const looked = vi.spyOn(watch, 'onChanged');
   set('a');
   const watcher = { takers: 0, onChanged: vi.fn() };
@@ -54,7 +54,7 @@ test('an event waits for its commit', () => {
   expect(told).toEqual(['new 1']);
 });
 
-test('what is over is told once: small, large, a collection, or written over before it was removed', () => {
+test('an expiry is reported once, for a small value, a large one, a collection, or one overwritten before its removal', () => {
   listen('x');
   set('over', BRIEF);
   set('small', BRIEF);
@@ -70,7 +70,7 @@ test('what is over is told once: small, large, a collection, or written over bef
   expect(told.sort()).toEqual(['expired hash', 'expired large', 'expired over', 'expired small']);
 });
 
-test('each key that is evicted is told', () => {
+test('each evicted key is reported', () => {
   listen('e');
   store.setMemoryRules({ maxBytes: 8 * 2 ** 20, policy: 'lru' });
   for (let i = 0; i < 1_000; i++) set(`${i}`, FOREVER, 10_000);

@@ -65,7 +65,7 @@ function withCode(code: string): unknown {
 }
 
 describe('a segment', () => {
-  it('that somebody waits for is computed in this thread', async () => {
+  it('that a request waits for is computed in this thread', async () => {
     const { metrics, observed } = counted();
     const opened = openPool({ metrics });
     const one = lost(LARGE);
@@ -75,7 +75,7 @@ describe('a segment', () => {
   });
 
   it.each([chooseKernel().kernel, loopKernel])(
-    'that nobody waits for is computed in another ($name)',
+    'that no request waits for is computed in another thread ($name)',
     async (kernel) => {
       const { metrics, observed } = counted();
       const opened = openPool({ metrics }, kernel);
@@ -86,7 +86,7 @@ describe('a segment', () => {
     },
   );
 
-  it('that is short is worth no thread', async () => {
+  it('that is short is not sent to a thread', async () => {
     const opened = openPool();
     const one = lost(4096);
     await expectRebuilt(one, opened.run(one.job, 'patient'));
@@ -104,7 +104,7 @@ describe('a segment', () => {
 });
 
 describe('the threads', () => {
-  it('take any number of segments, and end when they have none', async () => {
+  it('accept any number of segments, and exit when idle', async () => {
     const opened = openPool({ threads: 2, idleTimeoutMs: 20 });
     const many = Array.from({ length: 50 }, (_, seed) => lost(65_536, seed));
     await Promise.all(many.map((each) => expectRebuilt(each, opened.run(each.job, 'patient'))));
@@ -122,7 +122,7 @@ describe('the threads', () => {
     await expectRebuilt(one, opened.run(one.job, 'patient'));
   });
 
-  it('that never come to life fail the segments instead of keeping them', async () => {
+  it('that never start fail the segments instead of keeping them', async () => {
     const opened = openPool({ workerFile: new URL('./stillborn-worker.mjs', import.meta.url) });
     for (const seed of [1, 2]) {
       await expect(opened.run(lost(LARGE, seed).job, 'patient')).rejects.toEqual(withCode('CODEC_WORKER_LOST'));
@@ -138,7 +138,7 @@ describe('the threads', () => {
     }
   });
 
-  it('end with the pool, which refuses what has not been done', async () => {
+  it('exit with the pool, which rejects unfinished work', async () => {
     const opened = openPool();
     const one = lost(LARGE);
     await opened.run(one.job, 'patient');
