@@ -5,7 +5,7 @@ import { bundle } from './tooling/bundle.mjs';
 import { filesUnder } from './tooling/files.mjs';
 import { ToolError, runAttached, runMain } from './tooling/run.mjs';
 
-/** Files directly in test/bench are benchmarks; what they share lies in folders below. */
+/** The files directly in test/bench are benchmarks. Their shared code is in subdirectories. */
 const benchmarks = () =>
   filesUnder('test/bench', (path) => /^test\/bench\/[^/]+(?<!\.test)\.ts$/.test(path)).map((path) =>
     basename(path, '.ts'),

@@ -17,7 +17,10 @@ import { ensureDependencies } from './tooling/dependencies.mjs';
 import { ROOT, filesUnder } from './tooling/files.mjs';
 import { ToolError, runMain, say } from './tooling/run.mjs';
 
-/** Brings the files on disk in line with `wanted`, or with `check` only reports. @returns {string[]} paths that differed */
+/**
+ * Updates the files on disk to match `wanted`. With `check`, it only reports differences.
+ * @returns {string[]} The paths that differed.
+ */
 function reconcile(wanted, onDisk, check) {
   const stale = [];
   for (const [path, content] of wanted) {

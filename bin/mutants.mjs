@@ -40,7 +40,10 @@ const MODES = {
 };
 const CONTROL = 'no bug';
 
-/** The hunt with src/ in it, where modules may be replaced: `mutation` undefined for none. */
+/**
+ * Bundles the hunt together with src/, so that modules can be replaced. `mutation` is undefined for the unmodified
+ * program.
+ */
 async function buildHunt(mutation, outfile) {
   const esbuild = await import('esbuild');
   const edits = mutation === undefined ? [] : editsOf(mutation);
@@ -89,7 +92,7 @@ async function inLanes(tasks) {
   await Promise.all(Array.from({ length: LANES }, lane));
 }
 
-/** Hunts what was chosen of one mode. Returns the names of the bugs that were not noticed. */
+/** Hunts the selected bugs of one mode, and returns the names of those that were not detected. */
 async function huntAll(mode, chosen, { maxSeeds, folder, record }) {
   const survivors = [];
   const caughtBy = new Set();

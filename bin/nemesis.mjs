@@ -6,10 +6,10 @@ import { prepare } from './prepare.mjs';
 import { bundle } from './tooling/bundle.mjs';
 import { ToolError, runAttached, runCaptured, runMain } from './tooling/run.mjs';
 
-/** A network of its own, with all rights in it, for whoever may have one. */
+/** Creates a network namespace in which an unprivileged user has all capabilities. */
 const OWN_NETWORK = ['unshare', '--net', '--map-root-user'];
 
-/** Whether the program is to run in a network of its own. What is wrong with the arguments, the program itself says. */
+/** Returns whether the program must run in its own network namespace. The program itself validates the arguments. */
 const asksForNamespaces = (args) => /--network[ =]namespaces( |$)/.test(args.join(' '));
 
 async function wrapperFor(args) {

@@ -27,9 +27,9 @@ import { ToolError, runCaptured, runMain, say } from './tooling/run.mjs';
 
 const ARCHS = ['x64', 'arm64'];
 const OLDEST_MAINTAINED_NODE = 22;
-/** By which Node finds out that something was put into it. */
+/** The marker by which Node detects an injected resource. */
 const FUSE = 'NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2';
-/** What lies beside the executable, and where it is from. */
+/** The files that are packaged beside the executable, with their sources. */
 const BESIDE = {
   'README.md': 'deploy/executable.md',
   'dcache.service': 'deploy/dcache.service',
@@ -38,7 +38,7 @@ const BESIDE = {
   deploy: 'deploy',
   proto: 'proto',
 };
-/** In its own process: it tells of each string that it does not find, which is of no use to anybody. */
+/** Runs in a separate process, because the tool prints a useless warning for each string that it does not find. */
 const POSTJECT = join(ROOT, 'node_modules/postject/dist/cli.js');
 
 async function run(...command) {

@@ -14,14 +14,17 @@ import { BUILD_FOLLOWS, ensureDependencies } from './tooling/dependencies.mjs';
 import { ROOT } from './tooling/files.mjs';
 import { runMain } from './tooling/run.mjs';
 
-/** @throws {ToolError} with what the developer has to do */
+/** @throws {ToolError} The message says what the developer has to do. */
 export async function prepare() {
   requireSupportedNode();
   await ensureDependencies();
   await ensureBuild();
 }
 
-/** Nothing where there is nothing to build, or nothing to build with: `npm ci --omit=dev`, an image that gets its packages first. */
+/**
+ * Does nothing without sources or without a compiler, as after `npm ci --omit=dev` or in an image that installs its
+ * packages first.
+ */
 export async function afterInstall() {
   const canBuild = ['src/index.ts', `node_modules/${COMPILER}`].every((path) => existsSync(join(ROOT, path)));
   if (!canBuild || process.env[BUILD_FOLLOWS] !== undefined) return;

@@ -31,10 +31,10 @@ async function check(...tool) {
 }
 
 let building;
-/** Once, whoever needs it first. */
+/** Builds once, for the first step that needs it. */
 const build = () => (building ??= ensureBuild());
 
-/** Tools go by the ending of a name, and bin/dcache has none: they are shown a copy. */
+/** Tools select files by extension, and bin/dcache has none, so they are given a copy. */
 function copyOfProgram() {
   const copy = 'node_modules/.cache/bin-dcache.cjs';
   cpSync(join(ROOT, 'bin/dcache'), join(ROOT, copy));
@@ -42,9 +42,10 @@ function copyOfProgram() {
 }
 
 /**
- * Runs a tool over the files that it has to look at: all, or what differs from origin/main. A change of the tool's own settings is one of every file.
- * @param forCopy the flag that lets it look into node_modules
- * @returns {Promise<string>} what it has looked at
+ * Runs a tool on all files, or on those that differ from origin/main. A change to the tool's configuration selects all
+ * files.
+ * @param forCopy The flag that lets the tool read node_modules.
+ * @returns {Promise<string>} A description of the checked files.
  */
 async function checkFiles(all, { tool, settings, takes, forCopy }) {
   const changed = all ? undefined : await changedFiles();
@@ -55,7 +56,7 @@ async function checkFiles(all, { tool, settings, takes, forCopy }) {
   return isAll ? 'all files' : `${files.length} files that differ from origin/main; --gate checks all`;
 }
 
-/** The slow ones come first so that the two lanes end together. Each may return what there is to say of it. */
+/** The slow steps come first, so that the two lanes finish together. Each step may return a remark. */
 const STATIC_STEPS = {
   build,
   lint: (all) =>
@@ -101,7 +102,7 @@ async function runStep(name, step) {
   } catch (error) {
     if (!(error instanceof ToolError)) throw error;
     say(`  ✗ ${name.padEnd(14)}${seconds(startedAt)}`);
-    // Of tests it stands there already.
+    // The test runner has printed its own failures already.
     const again = name === 'build' ? 'npm run build' : `npm test -- --only ${name}`;
     const advice = name in STATIC_STEPS ? `\n\nFailed: ${name}. To run only this again: ${again}` : '';
     throw new ToolError(`${error.message}${advice}`, error.exitCode);
@@ -109,7 +110,7 @@ async function runStep(name, step) {
   say(`  ✓ ${name.padEnd(14)}${seconds(startedAt)}${remark === undefined ? '' : `   ${remark}`}`);
 }
 
-/** Runs steps side by side. A failure keeps further ones from beginning; those under way are waited for. */
+/** Runs steps concurrently. After a failure no further step starts, and the running ones are awaited. */
 async function runInLanes(steps) {
   const waiting = [...steps];
   const failures = [];

@@ -8,22 +8,22 @@ export default defineConfig({
   plugins: [compiledSources],
   test: {
     pool: 'forks',
-    // A worker goes through many files: to load the sources anew for each would take longer than most of the tests.
+    // A worker runs many files, because loading the sources again for each would take longer than most tests.
     isolate: false,
-    // Tests make much garbage, and the processors have other work than to help with it.
+    // Tests create much garbage, and the cores are too busy for parallel collection.
     execArgv: ['--min-semi-space-size=32', '--max-semi-space-size=32', '--single-threaded-gc'],
     setupFiles: ['test/support/equal-bytes.ts', 'test/support/failure-logs.ts'],
     include: ['test/**/*.test.ts'],
     // test/release/vitest.config.ts has these.
     exclude: ['test/release/**', ...(TRIES_ALL ? [] : allFiles().filter(isLong))],
-    // For what hangs: a busy machine may take ten times as long as a quiet one.
+    // The timeout only catches hangs, since a busy machine may take ten times as long as a quiet one.
     testTimeout: 600_000,
     hookTimeout: 600_000,
     expect: { poll: { timeout: 300_000 } },
     // One more than there are cores on a small machine, since tests wait a part of their time.
     maxWorkers: 3,
-    // Scenes with real processes could run side by side within a file as well (`--maxConcurrency 5`, where there are many cores). On two, nodes
-    // take time of the processors even while they wait: five scenes a file took a third more of it than one, and a third longer.
+    // With many cores, tests with real processes could also run concurrently within a file (`--maxConcurrency 5`). On
+    // two cores, idle nodes still use CPU time: five tests at a time took a third more CPU time, and a third longer.
     maxConcurrency: 1,
     server: { deps: { external: BUILT_FILES } },
     reporters: ['default'],

@@ -11,7 +11,10 @@ import { runtimePackages } from './runtime-packages.mjs';
 const ADDON = 'node_modules/@ronomon/reed-solomon';
 const COMPILERS = { arm64: 'aarch64-linux-gnu-gcc', x64: 'x86_64-linux-gnu-gcc' };
 
-/** @returns {Promise<{node: string, folders: Map<string, string>, notes: string[]}>} folders by the paths of their packages below the top */
+/**
+ * @returns {Promise<{node: string, folders: Map<string, string>, notes: string[]}>} `folders` is keyed by each
+ * package's path from the project root.
+ */
 export async function borrowPackages(arch, work) {
   if (arch === process.arch)
     return { node: process.execPath, folders: new Map(), notes: notesOn(arch, join(ROOT, ADDON)) };
@@ -31,7 +34,7 @@ export async function borrowPackages(arch, work) {
   return { node: join(work, 'node_modules', node, 'bin/node'), folders, notes: notesOn(arch, addon) };
 }
 
-/** The addon is one file of C, for an interface of Node that is the same in all its releases. */
+/** The addon is one C file that uses Node-API, which is the same in all Node releases. */
 async function compileAddon(arch, folder) {
   const binary = join(folder, 'binding.node');
   rmSync(binary, { force: true });

@@ -6,17 +6,18 @@ import { brotliCompressSync, constants } from 'node:zlib';
 import { ROOT, filesUnder } from '../tooling/files.mjs';
 import { runtimePackages } from './runtime-packages.mjs';
 
-/** Of packages: what Node loads, and what their licences ask for. */
+/** The package files that Node loads, or that their licences require. */
 const USED = /\.(?:[cm]?js|json|node)$|\/(?:LICEN[CS]E|NOTICE)[^/]*$/i;
-/** Sources of native parts, and what only tests and bundlers read. */
+/** The sources of native addons, and files that only tests and bundlers read. */
 const UNUSED = /\/(?:dependencies|src|test|tests|benchmark|bench|examples?)\/|\.config\.js$|\.min\.js$/;
 /** The entry point of koffi lies among its sources. */
 const USED_SOURCES = /^\/src\/koffi\/.*\.cjs$/;
 
 /**
  * @param {string} arch
- * @param {Map<string, string>} folders where packages are that node_modules does not have for `arch`, by their paths below the top
- * @returns {{program: Buffer, release: string}} `release` tells one program from any other
+ * @param {Map<string, string>} folders The location of each package that node_modules lacks for `arch`, by its path
+ * from the project root.
+ * @returns {{program: Buffer, release: string}} `release` identifies the program uniquely.
  */
 export function packProgram(arch, folders, version) {
   const own = [
@@ -39,7 +40,9 @@ export function packProgram(arch, folders, version) {
   return { program, release: `${version}-${digest.slice(0, 16)}` };
 }
 
-/** Of a package, without packages of its own; none of one that could not be installed. Paths begin with a slash. */
+/**
+ * Lists the files of a package without its nested packages, or none if it is not installed. Paths begin with a slash.
+ */
 function filesOf(folder, below = '') {
   if (!existsSync(join(folder, below))) return [];
   return readdirSync(join(folder, below), { withFileTypes: true }).flatMap((entry) => {

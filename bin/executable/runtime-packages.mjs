@@ -3,19 +3,22 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT } from '../tooling/files.mjs';
 
-/** Loaded by their names while the program runs (bundle-dcache.mjs), without those that a clone only has. */
+/** The packages that are loaded by name at run time (bundle-dcache.mjs), without development dependencies. */
 const NEEDED = ['lmdb', 'piscina', '@ronomon/reed-solomon', 'koffi', 'pino-pretty', 'ioredis', '@node-rs/xxhash'];
 
-/** What another system gets of a package is a package of its own, of which only one is wanted. */
+/** Packages have one binary package per platform, of which only one is needed. */
 function isFor({ os, cpu, libc }, arch) {
   return (os ?? ['linux']).includes('linux') && (cpu ?? [arch]).includes(arch) && (libc ?? ['glibc']).includes('glibc');
 }
 
-/** @param {string} arch as Node names it. @returns {{path: string, name: string, version: string}[]} paths below the top of the project */
+/**
+ * @param {string} arch As in `process.arch`.
+ * @returns {{path: string, name: string, version: string}[]} Paths are relative to the project root.
+ */
 export function runtimePackages(arch) {
   const { packages } = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8'));
   const found = new Map();
-  /** As Node looks for it: beside, and then further up. */
+  /** Resolves a package as Node does: in the nearest node_modules, and then in its ancestors. */
   const locate = (name, from) => {
     for (let folder = from; ; folder = folder.replace(/(?:^|\/)node_modules\/(?:@[^/]+\/)?[^/]+$/, '')) {
       const path = `${folder === '' ? '' : `${folder}/`}node_modules/${name}`;

@@ -26,13 +26,13 @@ function symbolsOf(file) {
   return [...services, ...file.messageType.flatMap((type) => nested(file.package, type)), ...enums].sort();
 }
 
-/** @returns {Promise<Map<string, string>>} path from the top of the project -> content */
+/** @returns {Promise<Map<string, string>>} The contents by path from the project root. */
 export async function generateDescriptors() {
   const { fromBinary, toBinary } = await import('@bufbuild/protobuf');
   const { FileDescriptorProtoSchema, FileDescriptorSetSchema } = await import('@bufbuild/protobuf/wkt');
   const folder = mkdtempSync(join(tmpdir(), 'dcache-descriptors-'));
   try {
-    if (protoFiles().length === 0) return new Map([[OUTPUT, render([])]]); // buf takes that for a mistake
+    if (protoFiles().length === 0) return new Map([[OUTPUT, render([])]]); // buf rejects this
     const path = join(folder, 'descriptors.binpb');
     const flags = ['--as-file-descriptor-set', '--exclude-source-info'];
     const { exitCode, output } = await buf('build', 'proto', ...flags, '-o', path);

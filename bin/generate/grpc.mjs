@@ -19,7 +19,7 @@ export const buf = (...args) =>
     env: { ...process.env, PATH: `${join(ROOT, 'node_modules/.bin')}${delimiter}${process.env.PATH}` },
   });
 
-/** Fails with buf's own words when a schema breaks a rule of proto/buf.yaml. */
+/** Fails with buf's own message when a schema breaks a rule of proto/buf.yaml. */
 export async function lintProto() {
   if (protoFiles().length === 0) return;
   const { exitCode, output } = await buf('lint', 'proto');
@@ -27,8 +27,8 @@ export async function lintProto() {
 }
 
 /**
- * ts-proto serialises with `Buffer.from(bytes)`, which copies every message once more. A message that has just been
- * encoded belongs to nobody else, so a view of it will do.
+ * ts-proto serialises with `Buffer.from(bytes)`, which copies every message again. A freshly encoded message has no
+ * other owner, so a view suffices.
  */
 function withoutSecondCopy(source, path) {
   const copying = /Buffer\.from\((\w+\.encode\(value\)\.finish\(\))\)/g;
@@ -52,7 +52,7 @@ function withoutTextualNumbers(source) {
   return source.replace('globalThis.Number(int64.toString())', 'globalThis.Number(int64)');
 }
 
-/** Each message that is read begins with its defaults. An empty array with memory of its own costs a call to the allocator. */
+/** Each decoded message starts from its defaults, and a new empty array costs a call to the allocator. */
 function withSharedEmptyBytes(source) {
   const result = source.replaceAll('new Uint8Array(0)', 'NO_BYTES');
   return result === source ? source : `${result}\nconst NO_BYTES = new Uint8Array(0);\n`;
@@ -60,7 +60,7 @@ function withSharedEmptyBytes(source) {
 
 const CHANGES = [withoutSecondCopy, withoutTextualNumbers, withSharedEmptyBytes];
 
-/** @returns {Promise<Map<string, string>>} path from the top of the project -> content */
+/** @returns {Promise<Map<string, string>>} The contents by path from the project root. */
 export async function generateGrpc() {
   const generated = new Map();
   if (protoFiles().length === 0) return generated;

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { ROOT } from '../tooling/files.mjs';
 import { ToolError } from '../tooling/run.mjs';
 
-/** The manifest with its commands in order of their names. Arguments and flags keep the order of the source: it means something. */
+/** Sorts the manifest's commands by name. Arguments and flags keep their source order, which is significant. */
 function inOrder({ commands, version }) {
   const ids = Object.keys(commands).sort();
   return { commands: Object.fromEntries(ids.map((id) => [id, commands[id]])), version };

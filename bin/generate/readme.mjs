@@ -44,10 +44,10 @@ function usage(command) {
   return ['dcache', ...command.id.split(':'), ...args].join(' ');
 }
 
-/** Flags that so many commands have in the same words are listed once. */
+/** Flags that this many commands share with the same description are listed once. */
 const MANY_COMMANDS = 8;
 
-/** The list of commands: what each is for, and under it its flags. Flags that all commands share, or many, are listed once. */
+/** Lists each command with its purpose and its flags. Flags that all or many commands share are listed once. */
 export function renderCommands(manifest) {
   const commands = Object.values(manifest.commands).filter((command) => !command.hidden);
   if (commands.length === 0) return 'No commands yet.';
@@ -113,7 +113,7 @@ export function renderExitCodes(exitCodes) {
   return ['| Exit code | Meaning |', '| --- | --- |', ...rows].join('\n');
 }
 
-/** The metrics of the node itself; those of the process come from prom-client. */
+/** Lists the node's own metrics. The process metrics come from prom-client. */
 export function renderMetrics(metrics) {
   const rows = Object.values(metrics).map(({ name, type, labels, help }) => {
     const labelled = labels.length > 0 ? `{${labels.join(', ')}}` : '';
@@ -130,7 +130,7 @@ export function renderRedisCommands(commands) {
   return ['| Command | Description |', '| --- | --- |', ...rows].join('\n');
 }
 
-/** Those of Redis that it does not have. */
+/** Lists the Redis commands that dcache lacks. */
 export function renderAbsentCommands(absent) {
   const rows = absent.map(({ what, why, names }) => `| ${what} | ${cell(why)} | ${names.join(' ')} |`);
   return ['| Feature | Reason | Commands |', '| --- | --- | --- |', ...rows].join('\n');
@@ -148,8 +148,8 @@ const PAGES = [
 ];
 
 /**
- * @param redisCommands loads those that there are, and those that there are not, where there is a page for them
- * @returns {Promise<Map<string, string>>} pages as they should be, of those that there are
+ * @param redisCommands Loads the supported and unsupported commands, if a page needs them.
+ * @returns {Promise<Map<string, string>>} The expected contents of the existing pages.
  */
 export async function renderPages({ manifest, errors, exitCodes, metrics, redisCommands }) {
   const pages = PAGES.filter((path) => existsSync(join(ROOT, path)));

@@ -10,7 +10,10 @@ import { bundlePage } from './bundle-page.mjs';
 import { ROOT, filesUnder, fingerprint } from './files.mjs';
 import { ToolError, installedTool, runCaptured, say } from './run.mjs';
 
-/** TypeScript 7, a native program. Version 5 stands beside it for those who use the compiler as a library: some tests, and dependency-cruiser. */
+/**
+ * TypeScript 7 is a native program. Version 5 is also installed for users of the compiler API: some tests, and
+ * dependency-cruiser.
+ */
 export const COMPILER = 'typescript7/bin/tsc';
 
 const STAMP = join(ROOT, 'dist/.build-stamp');
@@ -26,7 +29,7 @@ const sources = () => [
   ],
 ];
 
-/** Removes what an earlier build made of sources that are gone: oclif would still offer a deleted command. */
+/** Removes the output of deleted sources, since oclif would still offer a deleted command. */
 function removeOrphans() {
   const compiled = /\.(js|js\.map|d\.ts)$/;
   for (const path of filesUnder('dist', (path) => compiled.test(path))) {
@@ -39,9 +42,9 @@ export async function ensureBuild() {
   const wanted = fingerprint(sources());
   const stamp = existsSync(STAMP) ? readFileSync(STAMP, 'utf8') : undefined;
   if (stamp === wanted) return;
-  // Without a stamp nobody knows what is in dist/; the compiler's own notes there may promise files that are gone.
+  // Without a stamp the contents of dist/ are unknown, and the compiler's build info may list missing files.
   if (stamp === undefined) rmSync(join(ROOT, 'dist'), { recursive: true, force: true });
-  // One that is killed leaves files that the compiler's notes do not know of.
+  // A killed compiler leaves files that its build info does not list.
   rmSync(STAMP, { force: true });
   const startedAt = performance.now();
   const { exitCode, output } = await runCaptured(

@@ -10,8 +10,8 @@ import { ROOT } from './files.mjs';
 const FOLDER = 'bundle/commonjs';
 
 /**
- * A node is more than a library: threads, addons, files next to it. It is started by Node, from dist/, whatever has loaded this one; its errors are made
- * ones of this library.
+ * A node needs threads, addons and adjacent files, so Node always loads it from dist/, whatever loaded this copy. Its
+ * errors are converted to this copy's classes.
  */
 const START_NODE = `
 import { DcacheError } from '../base/errors.js';
@@ -31,7 +31,7 @@ const nodeFromDist = {
   },
 };
 
-/** The declarations that `path`, below dist/, is made of, itself included. */
+/** Returns the declaration files that `path` in dist/ depends on, including itself. */
 function declarationsFrom(path, found = new Set()) {
   if (found.has(path)) return found;
   found.add(path);
@@ -42,7 +42,7 @@ function declarationsFrom(path, found = new Set()) {
   return found;
 }
 
-/** Makes the folder of dist/. Nothing while there is no library in dist/. */
+/** Builds the directory from dist/. Does nothing while dist/ has no library. */
 export async function bundleCommonjs() {
   if (!existsSync(join(ROOT, 'dist/index.js'))) return;
   const esbuild = await import('esbuild');

@@ -11,7 +11,10 @@ import { ToolError } from './run.mjs';
 
 const FOLDER = 'bundle';
 
-/** What is loaded by its path: the command line, its commands and hooks (by oclif), and threads. They keep their places. */
+/**
+ * The modules that are loaded by path, and therefore keep their paths: the command line, oclif's commands and hooks,
+ * and threads.
+ */
 const entries = () => [
   'dist/cli/main.js',
   ...filesUnder('dist/cli/commands', (path) => path.endsWith('.js')),
@@ -22,7 +25,10 @@ const entries = () => [
   'dist/threads/dictionary-trainer/worker.js',
 ];
 
-/** Nodes of releases 0.1.0 and 0.2.0 start their threads from below this folder when they need them: also after their package has been replaced by this one. */
+/**
+ * Nodes of releases 0.1.0 and 0.2.0 load their threads lazily from this directory, even after their package has been
+ * replaced by this one.
+ */
 const EARLIER_THREADS = 'adapters';
 
 function keepEarlierThreads() {
@@ -34,12 +40,15 @@ function keepEarlierThreads() {
 }
 
 /**
- * Packages with native code or worker files of their own, what oclif would take if a project had it, the client of Redis, which few commands
- * want, and that of memcached, which comes with a clone only.
+ * These stay external: packages with native code or worker files, oclif's optional dependencies, the Redis client,
+ * which few commands need, and the memcached client, which is a development dependency.
  */
 const OUTSIDE = ['lmdb', 'piscina', '@ronomon/reed-solomon', 'pino-pretty', 'typescript', 'ioredis', 'memjs'];
 
-/** grpc-js asks for it only to serve channelz and load reports, which nodes do not: inside, both threads would parse it at every start. */
+/**
+ * grpc-js needs it only for channelz and load reports, which nodes do not serve. If it were bundled, both threads would
+ * parse it at every start.
+ */
 const NEVER_LOADED = ['@grpc/proto-loader'];
 
 /** CommonJS packages expect these three. */
@@ -52,12 +61,12 @@ const __dirname = fileURLToPath_(new URL('.', import.meta.url));
 const bundleUrl_ = import.meta.url.slice(0, import.meta.url.lastIndexOf('/${FOLDER}/') + ${FOLDER.length + 2});
 `;
 
-/** What stands for something at the top of each module, by its path from the top of the project. Classes are constant. */
+/** The top-level constants and classes of each module, by its path from the project root. */
 const names = new Map();
 
 /**
- * Which file a module ends up in is not known, so each is told the address that it would have if bundle/ were like dist/: there
- * are the threads, and package.json and bin/ are as far away.
+ * The output file of a module is not known in advance, so each gets the URL that it would have if bundle/ had the
+ * layout of dist/. The threads, package.json and bin/ are at the same relative paths.
  */
 const ownAddresses = {
   name: 'own-addresses',
@@ -77,8 +86,8 @@ const ownAddresses = {
 };
 
 /**
- * esbuild makes variables of what is constant at the top of a module. V8 looks those up, and looks at what they are, wherever optimized code uses
- * them; the hash of a segment took twice as long. So they are made constant again.
+ * esbuild turns top-level constants into variables, which optimized code must load and check at each use; that doubled
+ * the time to hash a segment. This makes them constants again.
  */
 function withConstants(text) {
   let known;
@@ -86,7 +95,7 @@ function withConstants(text) {
     const [, module] = /^\/\/ (\S+\.[cm]?js)$/.exec(line) ?? [];
     if (module !== undefined) known = names.get(module);
     const [, name = ''] = /^var ([\w$]+) = /.exec(line) ?? [];
-    // A number of one or two digits behind a name tells it from the same one of another module.
+    // A suffix of one or two digits distinguishes a name from the same name in another module.
     const isConstant = [/$/, /\d$/, /\d\d$/].some((number) => known?.constant.has(name.replace(number, '')));
     return isConstant && !known.variable.has(name) ? line.replace('var', 'const') : line;
   });
@@ -109,7 +118,7 @@ function compacted(esbuild, path, text) {
   });
 }
 
-/** Makes bundle/ of dist/ anew. Nothing while there is no command line in dist/. */
+/** Rebuilds bundle/ from dist/. Does nothing while dist/ has no command line. */
 export async function bundleDcache() {
   rmSync(join(ROOT, FOLDER), { recursive: true, force: true });
   if (!existsSync(join(ROOT, 'dist/cli/main.js'))) return;

@@ -8,7 +8,7 @@ import { ToolError } from './run.mjs';
 
 const PAGES = ['cluster', 'report'].flatMap((name) => [`src/page/${name}.ts`, `src/page/${name}.css`]);
 
-/** After bundle/ has been made anew. */
+/** Must run after bundle/ has been rebuilt. */
 export async function bundlePage() {
   if (!existsSync(join(ROOT, 'src/page'))) return;
   const esbuild = await import('esbuild');

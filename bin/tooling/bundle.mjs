@@ -8,7 +8,7 @@ import { dirname, join, relative, resolve, sep } from 'node:path';
 import { ROOT } from './files.mjs';
 import { ToolError } from './run.mjs';
 
-/** Leaves imports of src/x.js as imports of dist/x.js, seen from the folder of `output`. */
+/** Rewrites imports of src/x.js to imports of dist/x.js, relative to the directory of `output`. */
 const compiledSources = (output) => ({
   name: 'compiled-sources',
   setup(build) {
@@ -19,16 +19,15 @@ const compiledSources = (output) => ({
       const specifier = relative(dirname(output), join(ROOT, 'dist', fromSrc))
         .split(sep)
         .join('/');
-      // Without a dot in front, a file beside the bundle would be taken for a package.
+      // Without a leading dot, a file beside the bundle would be resolved as a package.
       return { path: specifier.startsWith('.') ? specifier : `./${specifier}`, external: true };
     });
   },
 });
 
 /**
- * Bundles `entry` into `output`, both from the top of the project. Takes a few milliseconds, so it does not ask whether
- * it is needed.
- * @returns {Promise<string>} absolute path of the bundle
+ * Bundles `entry` into `output`, both relative to the project root. It takes a few milliseconds, so it always runs.
+ * @returns {Promise<string>} The absolute path of the bundle.
  */
 export async function bundle(entry, output) {
   const absolute = join(ROOT, output);

@@ -8,7 +8,10 @@ const git = async (...args) => {
   return exitCode === 0 ? output.split('\0').filter((line) => line !== '') : undefined;
 };
 
-/** @returns {Promise<string[] | undefined>} from the top of the project; undefined where there is no origin/main to compare with */
+/**
+ * @returns {Promise<string[] | undefined>} Paths from the project root, or undefined if there is no origin/main to
+ * compare with.
+ */
 export async function changedFiles() {
   const [base] = (await git('merge-base', BASE, 'HEAD')) ?? [];
   if (base === undefined) return undefined;

@@ -10,9 +10,9 @@ export const BUILD_FOLLOWS = 'DCACHE_BUILD_FOLLOWS';
 const readPackages = (path) => JSON.parse(readFileSync(join(ROOT, path), 'utf8')).packages;
 
 /**
- * Why an install is needed, or undefined when it is not. Compares what npm wrote down about its last install with the
- * lock file, package by package: times say nothing after a checkout. Optional packages may be missing (another
- * system's binaries, an addon that could not be built) but must not be there in another version.
+ * Returns why an install is needed, or undefined. It compares npm's record of its last install with the lock file,
+ * because modification times are meaningless after a checkout. Optional packages may be missing (another system's
+ * binaries, an addon that could not be built), but must not have another version.
  */
 export function missingDependency(locked, installed) {
   for (const [path, wanted] of Object.entries(locked)) {

@@ -4,10 +4,13 @@ import { existsSync, readdirSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-/** Absolute path of the top of the project. */
+/** The absolute path of the project root. */
 export const ROOT = resolve(dirname(fileURLToPath(import.meta.url)), '..', '..');
 
-/** The files under `folder`, as paths from the top of the project with forward slashes, sorted. None if there is no such folder. */
+/**
+ * Lists the files under `folder`, sorted, as paths from the project root with forward slashes. A missing folder has
+ * none.
+ */
 export function filesUnder(folder, matches = () => true) {
   const absolute = join(ROOT, folder);
   if (!existsSync(absolute)) return [];
@@ -19,7 +22,10 @@ export function filesUnder(folder, matches = () => true) {
     .sort();
 }
 
-/** A digest that changes when one of `paths` is added, removed or written to. Looks at size and time, not at contents. */
+/**
+ * Returns a digest that changes when one of `paths` is added, removed or written. It uses sizes and modification times,
+ * not contents.
+ */
 export function fingerprint(paths) {
   const digest = createHash('sha256');
   for (const path of paths) {

@@ -36,7 +36,7 @@ function packageOf({ commit, isUnreleased = false }) {
   return resolve(folder, name);
 }
 
-/** Where prepareRelease has put the program: bin/dcache, dist/, proto/ and the rest are below. */
+/** The directory in which prepareRelease installs the program, with bin/dcache, dist/ and proto/. */
 export function releaseFolder(release) {
   return join(CACHE, packageOf(release) === undefined ? release.commit : `${release.commit}-package`);
 }
@@ -47,8 +47,8 @@ async function run(command, options) {
 }
 
 /**
- * The installed packages of this clone do for a release that asks for the same ones; others are installed by its own build. The tools of its tests are struck
- * off its list: it is only built here.
+ * A release reuses this clone's packages if it needs the same versions; otherwise its build installs its own. Its test
+ * tools are removed from its dependencies, since it is only built here.
  */
 function linkPackages(folder) {
   const installed = readJson(join(ROOT, 'node_modules/.package-lock.json')).packages;
@@ -63,7 +63,9 @@ function linkPackages(folder) {
   symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'), 'junction');
 }
 
-/** Makes the build of a folder leave the types unchecked, which were checked elsewhere: that is most of its time. */
+/**
+ * Disables type checking in the build of a directory, because that takes most of the time and was done for the release.
+ */
 export function withoutTypeCheck(folder) {
   const path = join(folder, 'tsconfig.json');
   const settings = readJson(path);
@@ -89,13 +91,13 @@ async function buildFromHistory({ release, commit }, folder) {
 }
 
 /**
- * Makes the folder of a release unless an earlier run has. A commit that is marked `isUnreleased` has no package, so
- * it is always built from the history.
+ * Creates the directory of a release unless it exists. A commit that is marked `isUnreleased` has no package, so it is
+ * always built from the history.
  */
 export async function prepareRelease(release) {
   const folder = releaseFolder(release);
   if (existsSync(folder)) return;
-  // Under another name until it is whole.
+  // The directory has a temporary name until it is complete.
   const unfinished = `${folder}.unfinished`;
   rmSync(unfinished, { recursive: true, force: true });
   mkdirSync(unfinished, { recursive: true });

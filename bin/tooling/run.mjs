@@ -4,7 +4,7 @@ import { constants } from 'node:os';
 import { join } from 'node:path';
 import { ROOT } from './files.mjs';
 
-/** Something the developer has to mend. Its message is all there is to say: no stack is shown. */
+/** An error that the developer has to fix. Only its message is shown, without a stack. */
 export class ToolError extends Error {
   /** @param {string} message what is wrong and what to do @param {number} exitCode */
   constructor(message, exitCode = 1) {
@@ -31,8 +31,8 @@ function shellExitCode(code, signal) {
 }
 
 /**
- * Runs a command, at the top of the project unless `cwd` says otherwise, and collects what it prints.
- * @returns {Promise<{exitCode: number, output: string}>} stdout and stderr in the order they came
+ * Runs a command, by default in the project root, and collects its output.
+ * @returns {Promise<{exitCode: number, output: string}>} stdout and stderr, interleaved in order.
  */
 export function runCaptured([command, ...args], { env = process.env, cwd = ROOT } = {}) {
   return new Promise((resolve, reject) => {
@@ -48,9 +48,9 @@ export function runCaptured([command, ...args], { env = process.env, cwd = ROOT 
 }
 
 /**
- * Runs a command at the top of the project on this terminal. Signals sent to this process reach the child, and this
- * process lives until the child has ended, so that nothing is left behind.
- * @returns {Promise<number>} its exit code, 128 + n when signal n ended it
+ * Runs a command in the project root on this terminal. Signals are forwarded to the child, and this process waits for
+ * its exit, so that no process is left behind.
+ * @returns {Promise<number>} Its exit code, or 128 + n if signal n killed it.
  */
 export function runAttached([command, ...args], { stdout = 'inherit', shell = false } = {}) {
   return new Promise((resolve, reject) => {
@@ -77,7 +77,7 @@ export async function runMain(main) {
   try {
     process.exitCode = (await main(process.argv.slice(2))) ?? 0;
   } catch (error) {
-    // An argument that parseArgs does not know is a typing error, and no defect.
+    // An argument that parseArgs does not know is a usage error, not a bug.
     const isMistyped = String(error?.code).startsWith('ERR_PARSE_ARGS');
     if (!(error instanceof ToolError || isMistyped)) throw error;
     say(error.message);

@@ -12,7 +12,7 @@ import { LoneLeader } from './control/lone-leader.js';
 const { heartbeatMs, leaseMs, minElectionTimeoutMs } = DEFAULT_ECC_TIMINGS;
 const [K, M] = [2, 1];
 
-/** A leadership whose quorum answers when the test lets it. */
+/** A fake leadership whose quorum replies when the test allows it. */
 class Fixture {
   readonly node = new LoneLeader();
   readonly table = new MapTable();
@@ -61,7 +61,7 @@ class Fixture {
     });
   }
 
-  /** Lets the quorum answer what has been asked, and applies what has been committed. */
+  /** Lets the quorum confirm the pending requests, and applies the committed commands. */
   async settle(): Promise<void> {
     await this.node.scheduler.settle();
     for (const state of this.node.readStates.splice(0)) this.leadership.onReadState(state);
@@ -110,7 +110,7 @@ test('nothing is proposed before everything committed has been applied', async (
 test('one command per group is in flight, and the next follows when it has been applied', async () => {
   await fixture.createGroups();
   const before = fixture.node.log.lastIndex();
-  // Its earlier life leaves the group in which it leads nothing, then the new one joins there.
+  // Its earlier incarnation leaves the group in which it leads nothing, and then the new one joins it.
   fixture.heartbeat(1, { ...life(1, 2) });
   await fixture.node.scheduler.advance(3 * heartbeatMs);
   expect(fixture.node.log.lastIndex()).toBe(before + 1);
@@ -151,7 +151,7 @@ test('no lease is granted if the newest quorum check is older than an election t
       for (const number of [1, 2, 3]) fixture.heartbeat(number);
     }
   };
-  // Questions are asked, and their answers are held back.
+  // The confirmation requests are sent, and their replies are delayed.
   await confirm(minElectionTimeoutMs + heartbeatMs);
   expect(fixture.heartbeat(1)?.leaseMs).toBe(0);
   await fixture.settle();

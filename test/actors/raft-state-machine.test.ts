@@ -6,7 +6,7 @@ import { MemoryRaftLog } from '../raft/memory-raft-log.js';
 import { entry } from '../raft/test-node.js';
 import { LoneLeader } from './control/lone-leader.js';
 
-/** Remembers what was written, and can be full. */
+/** Records what was written, and can simulate a full disk. */
 class WatchedLog extends MemoryRaftLog {
   readonly batches: LogBatch[] = [];
   full = false;

@@ -24,7 +24,7 @@ const placeOf = (key: string): string => {
   const { group, position } = partitionOfSlot(slotOf(bytes(key)), 3, 2);
   return `${group}.${position}`;
 };
-/** Keys of a partition: `count` of them. */
+/** Returns `count` keys of a partition. */
 function keysIn(place: string, count: number): string[] {
   const keys: string[] = [];
   for (let i = 0; keys.length < count; i++) if (placeOf(`key-${i}`) === place) keys.push(`key-${i}`);
@@ -107,7 +107,7 @@ test.each([
   ['it reads that it was removed', true],
   ['a snapshot skips that', false],
 ])('a node that is removed from a group can get another position in it: %s', async (_, hearsOfLeaving) => {
-  // n9 is nobody: it takes the place of n3, at the parity position, and n3 that of n2.
+  // n9 does not exist. It replaces n3 at the parity position, and n3 replaces n2.
   const [n3, n9] = [life(3), life(9)];
   const group = 0;
   const without3 = applyAll(MAP, [

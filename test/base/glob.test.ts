@@ -2,9 +2,9 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { literalPrefix, matchesGlob } from '../../src/base/glob.js';
 
-/** Whether a class such as [^a-c] has the letter, and what is behind it. */
+/** Returns whether a class such as [^a-c] matches the letter, and the rest of the pattern. */
 function readClass(pattern: string, letter: string): { readonly has: boolean; readonly rest: string } {
-  // Escaped, a range (whatever its end is), or itself.
+  // The character is escaped, starts a range, or is a literal.
   const [, negated, inner = '', rest = ''] = /^\[(\^?)((?:\\[^]|[^\]]-[^]|[^\]])*)\]?([^]*)$/.exec(pattern) ?? [];
   const isIn = (inner.match(/\\[^]|[^]-[^]|[^]/g) ?? []).some((part) => {
     if (part.length === 2) return part[1] === letter;
@@ -14,7 +14,7 @@ function readClass(pattern: string, letter: string): { readonly has: boolean; re
   return { has: isIn !== (negated === '^'), rest };
 }
 
-/** Tries everything, by the definition. */
+/** A backtracking reference matcher. */
 function plainlyMatches(pattern: string, text: string): boolean {
   const [first] = pattern;
   if (first === undefined) return text === '';

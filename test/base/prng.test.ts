@@ -7,7 +7,7 @@ const draws = (seed: number, count: number): number[] => {
   return Array.from({ length: count }, () => prng.uint32());
 };
 
-/** The published algorithm once more, on big integers: sfc32 of PractRand, seeded and warmed up as Prng says it is. */
+/** A reference implementation of PractRand's sfc32 on big integers, seeded and warmed up as Prng documents. */
 function plainSfc32(seed: number, count: number): number[] {
   const mask = 0xffffffffn;
   const multiply = (x: bigint, y: bigint): bigint => (x * y) & mask;

@@ -27,13 +27,13 @@ const ROUND_MS = 10;
 const LARGE_ROUND_MS = 40;
 const LARGE_SHARD_BYTES = 65_536;
 const SEGMENT_BYTES = 262_144;
-/** Rebuilt together: what is under way at a time in a refill. */
+/** The number of segments that a resync rebuilds concurrently. */
 const BATCHES = [1, 4, 16];
 const POOL_MS = 1_000;
 
 type Operation = (typeof OPERATIONS)[number];
 
-/** One line of the result: time a call and bytes read a second. */
+/** One line of the result: the time per call, and the bytes read per second. */
 interface Row {
   readonly code: string;
   readonly shardBytes: number;
@@ -110,7 +110,7 @@ async function compareCode(code: ErasureCode, kernel: XorKernel): Promise<Row[]>
   return rows;
 }
 
-/** Microseconds in which the event loop of this thread was busy for a segment. */
+/** Measures the microseconds per segment for which this thread's event loop is busy. */
 async function mainThreadCosts(kernel: XorKernel) {
   const code = erasureCode(3, 2);
   const workerFile = new URL('../threads/codec-pool/worker.js', import.meta.url);

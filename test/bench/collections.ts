@@ -25,7 +25,7 @@ import { eccShape, RS_3_2 } from './ecc/shapes.js';
 
 const SIZES = [1_000, 1_000_000];
 const ROUNDS = 7;
-/** What a stretch adds, the next one takes away: sizes stay within a tenth. */
+/** Each run removes what the previous one added, so sizes stay within a tenth. */
 const STRETCH = 100;
 const STRETCHES = process.argv.includes('--quick') ? 3 : 30;
 const A_REQUEST = 2_000;
@@ -36,7 +36,10 @@ const nameOf = (number: number): string => String(number).padStart(8, '0');
 interface Kind {
   readonly adds: string;
   readonly element: (number: number) => readonly string[];
-  /** @param old the number of an element that it has begun with. @param added one that the stretch adds */
+  /**
+   * @param old The number of an initial element.
+   * @param added The number of an element that the run adds.
+   */
   readonly commands: (old: number, added: number) => readonly string[];
 }
 
@@ -99,7 +102,7 @@ function* filling({ adds, element }: Kind, key: string, size: number): Generator
 /** One collection, in a store of its own. */
 class Subject {
   readonly size: number;
-  /** Of all records that commands have written; not of those that cleaning has moved. */
+  /** The bytes of all records that commands have written, excluding those that cleaning has moved. */
   writtenBytes = 0;
   private readonly kind: Kind;
   private readonly store = new CommandsOnAStore();
@@ -117,7 +120,7 @@ class Subject {
     };
   }
 
-  /** The way that it takes in a node. */
+  /** Runs a command on the same path as a node. */
   run(words: readonly string[]): void {
     const command = COMMANDS.get(words[0] ?? '');
     const args = words.slice(1).map((word) => Buffer.from(word));
@@ -126,7 +129,7 @@ class Subject {
     if (fails ?? this.store.run(words).startsWith('-')) throw new Error(`${words[0]} was refused`);
   }
 
-  /** For each of its commands, the words of a stretch. Scores move up as the lowest are taken. */
+  /** Returns the arguments of one run for each command. Scores rise as the lowest are popped. */
   nextStretch(): readonly (readonly string[][])[] {
     const lowest = this.kind === KINDS.zset ? this.added : 0;
     const rows = Array.from({ length: STRETCH }, () =>
@@ -157,7 +160,7 @@ class Subject {
   }
 }
 
-/** Its INFO commandstats. */
+/** Reads Redis' INFO commandstats. */
 async function timesOfRedis(redis: Redis, kind: Kind, subject: Subject): Promise<string> {
   await redis.flushall();
   for (const words of filling(kind, 'k', subject.size)) await redis.call(...words);
@@ -206,7 +209,7 @@ async function costs(): Promise<void> {
   console.table(table);
 }
 
-/** Bytes for each member that all stores hold more than before, once that stays the same. */
+/** Returns the growth of all stores per member, once it is stable. */
 async function memoryOf(kind: Kind, keys: number, size: number): Promise<number> {
   const cluster = await ProcessCluster.start(eccShape(RS_3_2), UNHURRIED.ecc);
   const clients = cluster.founders.map((id) => new Redis(`redis://${cluster.planOf(id).redis}`));

@@ -37,7 +37,7 @@ function bytesOf(flag: 'from' | 'to'): number {
   return bytes;
 }
 
-/** Of each length some sessions, and what they cost. */
+/** Measures the cost of sessions of several lengths. */
 function costs(rounds: number): readonly CostRow[] {
   const made = new MadeValues(2);
   const sessions = Array.from({ length: 20_000 }, () => new TextEncoder().encode(made.next('sessions')));

@@ -35,7 +35,7 @@ const SIZES = [
   { keyBytes: 16, valueBytes: 1024 },
 ] as const;
 
-/** With the first cap a new cluster has one group a node, with the second the usual number. */
+/** With the first memory limit, a new cluster has one group per node, and with the second the default number. */
 const GROUPS: GroupsPlan = {
   code: RS_3_2,
   size: { keyBytes: 16, valueBytes: 150 },

@@ -16,7 +16,7 @@ import { sampleNode, type NodeSample } from './full-cache/samples.js';
 
 const SAMPLE_INTERVAL_MS = 60_000;
 const MIB = 2 ** 20;
-/** Keys that are written, for each byte of the cap: about four times as much as three nodes hold. */
+/** The number of keys per byte of the memory limit. It gives about four times what three nodes hold. */
 const KEYS_PER_MIB = 6_000;
 const LARGEST_DIFFERENCE = 0.1;
 

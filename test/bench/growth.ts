@@ -22,9 +22,9 @@ import { capacityTable, nodesTable, phasesTable } from './growth/tables.js';
 
 const NODES = 5;
 const ADDED = 5;
-/** Of a node, in MiB: with less a new cluster has fewer groups than it usually has (cluster/map/map-planner.ts). */
+/** The memory limit in MiB below which a new cluster has fewer groups than by default (cluster/map/map-planner.ts). */
 const USUAL_CAPS: Readonly<Record<string, number>> = { '3+2': 1440, '2+1': 608 };
-/** Of what is free, so that whatever else runs here goes on. */
+/** The benchmark uses only this share of the free memory, so that other processes keep running. */
 const MAX_OF_MEMORY = 0.5;
 
 const CLIENTS = 64;

@@ -46,7 +46,7 @@ function memoryOf(fieldsEach: number): Record<string, number | string> {
   return { 'bytes each': each(totalBytes), live: each(liveBytes), index: each(indexBytes) };
 }
 
-/** Microseconds a request, of the median round. */
+/** The microseconds per request in the median round. */
 function timeOf(store: SegmentKvStore, requestOf: (number: number) => KvRequest, among: number): number {
   const prng = new Prng(1);
   const times = Array.from({ length: ROUNDS }, () => {

@@ -19,7 +19,7 @@ interface Options {
   readonly connection: { readonly port: number; readonly db: number };
 }
 
-/** As far as it is used here. */
+/** The part of BullMQ's interface that is used here. */
 interface BullMq {
   readonly Queue: new (
     name: string,
@@ -54,7 +54,7 @@ const { values: flags } = parseArgs({
 const [jobs, mode] = [Number(flags.jobs), flags.mode === 'ecc' ? 'ecc' : 'raft'] as const;
 const WORKERS = 50;
 const BULK = 1_000;
-/** Jobs worked a second, round by round. */
+/** The jobs per second of each round. */
 const rates = new Map<System, number[]>();
 
 const at = ({ endpoints }: System, endpoint = 0): Options => ({
@@ -151,7 +151,7 @@ try {
 } finally {
   await Promise.all(systems.map((system) => system.stop()));
 }
-// The first round is that of the compiler.
+// The first round warms up the JIT compiler.
 const [own = [], ofRedis = []] = [...rates.values()].map((all) => all.slice(1));
 if (ofRedis.length > 0) {
   const shares = own.map((rate, i) => rate / (ofRedis[i] ?? NaN));

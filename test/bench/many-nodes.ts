@@ -19,7 +19,8 @@ const { values: flags } = parseArgs({
 
 function groupsOver(nodes: number, count: number): readonly (readonly NodeId[])[] {
   const nodeId = (number: number): NodeId => `n${String(number % nodes).padStart(4, '0')}` as NodeId;
-  // Another stride each time round, so that the groups of one node have others in common; never two more of one third than it has to be.
+  // Each pass uses another stride, so that the groups of a node have different members, with as few as possible from
+  // one third of the nodes.
   const strides = Array.from({ length: Math.floor((nodes - 1) / (CODE.k + CODE.m - 1)) }, (_, i) => i + 1);
   const spreading = strides.filter((stride) => stride % 3 > 0);
   return Array.from({ length: count }, (_, group) => {

@@ -19,14 +19,13 @@ const { values: flags } = parseArgs({
   options: {
     rounds: { type: 'string', default: '5' },
     seconds: { type: 'string', default: '5' },
-    // Of the other process.
     serve: { type: 'string' },
   },
 });
 const KEYS = Array.from({ length: 100_000 }, (_, i) => `key:${String(i).padStart(6, '0')}`);
 const VALUE = 'x'.repeat(100);
 const LANES = 50;
-/** Writes are asked for in batches, of which so many may be under way before the reader waits. */
+/** Writes are requested in batches. The reader waits when this many are in flight. */
 const [BATCH, MAX_BATCHES] = [50, 8];
 const HELD = KEYS.slice(0, 500);
 
@@ -35,7 +34,7 @@ interface Cache {
   set(key: string, value: string): Promise<unknown>;
 }
 
-/** Drawn beforehand: to draw takes longer than to read. */
+/** The keys are drawn in advance, because drawing takes longer than reading. */
 const draw = ((): (() => string) => {
   let sum = 0;
   const sums = KEYS.map((_, i) => (sum += (i + 1) ** -0.99));
@@ -53,7 +52,7 @@ async function forAll(keys: readonly string[], work: (key: string) => Promise<un
   for (let at = 0; at < keys.length; at += 500) await Promise.all(keys.slice(at, at + 500).map(work));
 }
 
-/** The other process: writes a batch, or holds some keys, whenever it is told to. */
+/** Runs in the other process, which writes a batch or caches some keys on request. */
 function serve(target: string): void {
   const isRedis = target.startsWith('redis:');
   const writer: Cache = isRedis ? new Redis(target) : new DcacheClient({ endpoints: [target] });
@@ -67,7 +66,7 @@ function serve(target: string): void {
   });
 }
 
-/** Gets a second, until the last write is done as well. */
+/** Measures gets per second, until the last write has finished too. */
 async function lap(cache: Cache, writer: ChildProcess | undefined): Promise<number> {
   const startMs = performance.now();
   let [gets, batches, isOver] = [0, 0, false];
@@ -146,7 +145,7 @@ async function costToWriters(endpoints: readonly string[], holder: ChildProcess)
       .map((ms) => ms.toFixed(0));
     console.log(`a set, ${what}: median ${median(times).toFixed(2)} ms, the longest two ${longest.join(' and ')} ms`);
   };
-  // The first reads find the nodes, the next make the links.
+  // The first reads discover the nodes, and the next ones open the links.
   const hold = async (): Promise<void> => {
     for (let i = 0; i < 5; i++)
       await Promise.all([once(holder, 'message'), Promise.resolve(holder.send('hold')), pause(20)]);

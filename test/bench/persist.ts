@@ -26,7 +26,7 @@ const { values: flags } = parseArgs({
   },
 });
 const WARM_UP_MS = 3_000;
-/** Of dcache, and what Redis calls the like. */
+/** dcache's settings, and their Redis equivalents. */
 const SETTINGS = [
   ['stop', 'no'],
   ['everysec', 'everysec'],
@@ -35,7 +35,6 @@ const SETTINGS = [
 
 interface Contender extends Pick<System, 'name' | 'endpoints' | 'pids' | 'stop'> {
   readonly laps: LapResult[];
-  /** With the first setting. */
   readonly first: Contender | undefined;
 }
 

@@ -44,7 +44,7 @@ class Audience {
     for (let i = 0; i < subscribers; i++) {
       const subscriber = await this.connect(i);
       await subscriber.ask('SUBSCRIBE', 'news');
-      // Bytes are counted, not read: this process shares the processors with what it measures.
+      // Bytes are counted but not parsed, because this process shares the cores with the nodes.
       subscriber.socket.removeAllListeners('data').on('data', ({ length }) => {
         this.missingBytes -= length;
         if (this.missingBytes === 0) this.onAllThere();

@@ -50,7 +50,7 @@ interface Lap {
   readonly micros: number;
 }
 
-/** @param isHot all ask for one key */
+/** @param isHot Whether all requests use one key. */
 async function runLap(
   sockets: readonly RedisSocket[],
   pids: readonly number[],

@@ -37,7 +37,7 @@ const since = (ms: number): string => ((performance.now() - ms) / 1000).toFixed(
 const untilWhole = (): Promise<unknown> =>
   cluster.until('the cluster is whole', async () => isFullyRedundant(await cluster.status('n1')));
 
-/** All that has come over the data links of a node since its start. */
+/** Returns the bytes that a node has received on its data links since its start. */
 async function receivedBy(id: string): Promise<number> {
   const text = await (await fetch(`http://${cluster.planOf(id).http}/metrics`)).text();
   return Number(/^dcache_data_link_bytes_total\{direction="received"\} (\d+)/m.exec(text)?.[1]);

@@ -48,11 +48,11 @@ const redisOf = (id: string): { host: string; port: number } =>
 function clientOf(id: string): Redis {
   const { host, port } = redisOf(id);
   const client = new Redis(port, host, { maxRetriesPerRequest: 0 });
-  client.on('error', () => undefined); // requests fail by themselves
+  client.on('error', () => undefined); // The requests report their own failures.
   return client;
 }
 
-/** So many at once, in order. */
+/** Sends this many commands at a time, in order. */
 async function each(count: number, step: number, act: (at: number) => Promise<unknown>): Promise<void> {
   for (let from = 0; from < count; from += step * AT_ONCE) {
     const starts = Array.from(
@@ -73,20 +73,20 @@ const [KEY, OTHER] = ['{c}', '{c}other'];
 const numbers = (from: number): number[] => Array.from({ length: 500 }, (_, i) => from + i);
 const memberOf = (number: number): string => `member:${number}`;
 
-/** @param adds the command for 500 elements from a number on */
+/** @param adds Returns the command that adds 500 elements, starting at a number. */
 function collection(adds: (at: number) => [string, ...string[]]): (redis: Redis) => Promise<void> {
   return async (redis) => {
     for (let at = 0; at < ELEMENTS; at += 500) await redis.call(...adds(at));
   };
 }
 
-/** What there is when a trial begins. */
+/** Creates the data for a trial. */
 const CONTENTS = {
   nothing: () => Promise.resolve(),
   keys: (redis: Redis): Promise<unknown> => each(KEYS, 1, (i) => redis.call('SET', `key:${i}`, VALUE)),
   'keys that end soon': (redis: Redis): Promise<unknown> => {
     const count = Math.min(KEYS, 500_000);
-    // As long as it takes to set them, on a slow machine.
+    // This allows for the time to set them on a slow machine.
     const endsAt = String(Date.now() + 10_000 + count / 10);
     return each(count, 1, (i) => redis.call('SET', `key:${i}`, VALUE, 'PXAT', endsAt));
   },
@@ -106,7 +106,7 @@ interface Trial {
   readonly name: string;
   readonly on: keyof typeof CONTENTS;
   readonly act: (redis: Redis) => Promise<unknown>;
-  /** What there was is gone then. */
+  /** Whether the trial removes that data. */
   readonly ends?: true;
 }
 
@@ -165,7 +165,7 @@ const TRIALS: readonly Trial[] = [
   { name: 'GETSET of 60 MiB', on: 'a large value', act: (redis) => redis.getsetBuffer('large', 'x'), ends: true },
 ];
 
-/** What the other clients met while the work was under way. */
+/** What the other clients observed during the work. */
 interface Meanwhile {
   readonly longestMs: number;
   readonly failed: number;
@@ -186,7 +186,7 @@ try {
       await CONTENTS[on](redis);
     }
     there = ends === true ? '' : on;
-    await new Promise((resolve) => setTimeout(resolve, 3_000)); // what writing has left to do
+    await new Promise((resolve) => setTimeout(resolve, 3_000)); // background work after the writes
     rmSync(turns, { force: true });
     const epochs = async (): Promise<string> =>
       JSON.stringify((await cluster.status('n1'))?.map?.groups.map(({ epoch }) => epoch));
@@ -198,7 +198,7 @@ try {
       (failure: unknown) => String(failure).slice(0, 60),
     );
     const tookMs = Math.round(performance.now() - beganMs);
-    // What it leaves behind is cleared away afterwards.
+    // Its records are freed lazily afterwards.
     await new Promise((resolve) => setTimeout(resolve, 3_000));
     const lines = existsSync(turns) ? readFileSync(turns, 'utf8').trim().split('\n') : [];
     const longest = Math.max(0, ...lines.map((line) => Number(line.split(' ')[1])));

@@ -91,7 +91,7 @@ describe('bundle/', () => {
         .map((file) => readFileSync(join(ROOT, 'bundle', file), 'utf8'));
     });
 
-    /** Packages that what the pattern finds in any file is the name of. */
+    /** Returns the package names that the pattern matches in any file. */
     const named = (pattern: RegExp): readonly string[] => {
       const names = texts.flatMap((text) => [...text.matchAll(pattern)].map(([, name = '']) => name));
       return [...new Set(names)].filter((name) => !isBuiltin(name)).sort();

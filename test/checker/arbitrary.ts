@@ -4,7 +4,7 @@ import type { KvCondition, KvInput, KvResult } from './kv-model.js';
 import type { Operation, OperationOutcome } from './operation.js';
 import type { RegisterInput, RegisterResult } from './register-model.js';
 
-/** An operation before it is put into real time. */
+/** An operation without its start and end times. */
 interface Call<Input, Result> {
   readonly input: Input;
   readonly outcome: OperationOutcome<Result>;
@@ -20,7 +20,7 @@ const registerCall: fc.Arbitrary<readonly [RegisterInput, RegisterResult]> = fc.
     .map(({ from, to, matched }) => [{ type: 'cas', from, to } as const, { type: 'cas', matched } as const] as const),
 );
 
-/** Longer than what a checker keeps of a value that nobody saw. */
+/** This is longer than the part of an unobserved value that a checker keeps. */
 const LONG = 'x'.repeat(70);
 const value = fc.constantFrom('1', 'a', 'b', LONG);
 const valueOrNull = fc.constantFrom(null, '1', 'a', 'aa', LONG);
@@ -85,7 +85,7 @@ function withOutcome<Input, Result>(call: fc.Arbitrary<readonly [Input, Result]>
   });
 }
 
-/** Histories of one key whose operations overlap a good deal; equal places occur, and mean concurrent. */
+/** Generates histories of one key with many overlapping operations. Equal timestamps occur, and mean concurrency. */
 function history<Input, Result>(
   call: fc.Arbitrary<readonly [Input, Result]>,
   maxLength: number,

@@ -24,14 +24,14 @@ export interface CheckReport<State, Input, Result> {
   readonly verdict: Verdict;
   readonly operationCount: number;
   readonly keyCount: number;
-  /** Calls of the model for all keys. */
+  /** The number of model steps over all keys. */
   readonly steps: number;
   readonly violations: readonly KeyFailure<State, Input, Result>[];
   readonly undecided: readonly KeyFailure<State, Input, Result>[];
 }
 
 export interface CheckOptions {
-  /** Calls of the model spent on one key, at least 1; {@link DEFAULT_MAX_STEPS_PER_KEY} by default. */
+  /** The maximum number of model steps per key, at least 1. The default is {@link DEFAULT_MAX_STEPS_PER_KEY}. */
   readonly maxStepsPerKey?: number | undefined;
 }
 

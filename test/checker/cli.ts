@@ -29,7 +29,7 @@ export interface Console {
   readonly error: (line: string) => void;
 }
 
-/** A mistake of the person at the keyboard, told without a stack. */
+/** A usage error, which is reported without a stack. */
 class UsageError extends Error {
   override readonly name = 'UsageError';
 }
@@ -128,7 +128,7 @@ function checkFile(args: Arguments, console: Console): Verdict {
   }
 }
 
-/** The command. Returns its exit code; throws only for a defect. */
+/** Runs the command and returns its exit code. It throws only for a bug. */
 export function runChecker(args: readonly string[], console: Console): number {
   let parsed: Arguments | undefined;
   try {

@@ -28,7 +28,7 @@ export function historyLine(event: HistoryEvent<unknown, unknown>): string {
   return JSON.stringify(event);
 }
 
-/** The whole file, with a line feed at its end. */
+/** Returns the whole file, with a final line feed. */
 export function writeHistory<Input, Result>(
   codec: HistoryCodec<Input, Result>,
   events: readonly HistoryEvent<Input, Result>[],
@@ -36,7 +36,7 @@ export function writeHistory<Input, Result>(
   return [historyHeader(codec.model), ...events.map(historyLine), ''].join('\n');
 }
 
-/** Runs `read`, adding the line to what it misses. */
+/** Runs `read`, and adds the line number to its error. */
 function atLine<Value>(line: number, read: () => Value): Value {
   try {
     return read();

@@ -43,7 +43,7 @@ function inputOf({ number, operation, argument }: LogLine): RegisterInput {
   );
 }
 
-/** What an `:ok` or `:fail` line says of the operation; undefined when it leaves the outcome open. */
+/** Returns the outcome of an `:ok` or `:fail` line, or undefined if it is unknown. */
 function returnOf(line: LogLine, id: number): RegisterEvent {
   const { number, phase, operation, argument } = line;
   const timeMs = number;

@@ -9,20 +9,20 @@ import type { Operation } from './operation.js';
 
 const INTEGER = /^-?\d+$/;
 
-/** Longer values that nobody saw are kept as their length: appends without an answer make megabytes of them. */
+/** Longer unobserved values are reduced to their length, because unanswered appends can grow them to megabytes. */
 const MAX_UNSEEN_CHARACTERS = 64;
 
-/** More lengths than these are not listed: then every length is taken for one that tells something. */
+/** Above this many lengths, none are listed, and every length is treated as significant. */
 const MAX_LENGTHS = 20_000;
 
 /**
- * The lengths that a value which nobody saw may have for an append to answer with the length that it told: those just before an
- * answered append, and those that appends without an answer can bring there. Values of any other length are as good as each other.
+ * The lengths of an unobserved value that can explain the reply to an append: those just before an answered append, and
+ * those from which unanswered appends can reach them. All other lengths are equivalent.
  */
 class TellingLengths {
-  /** Whether an answer tells a length at all. */
+  /** Whether any reply reveals a length. */
   readonly matter: boolean;
-  /** Undefined: too many to list. */
+  /** It is undefined if there are too many to list. */
   private lengths: Set<number> | undefined = new Set<number>();
 
   constructor(operations: readonly Operation<KvInput, KvResult>[]) {
@@ -50,13 +50,13 @@ class TellingLengths {
   }
 }
 
-/** Sorts values into classes: one for each value that an answer may show, and one (a length) for all the others. */
+/** Sorts values into classes: one for each value that a reply may show, and one per length for all others. */
 class ValueClasses {
-  /** Values that somebody saw, in the order of their code units, so that those with a common beginning are neighbours. */
+  /** The observed values, sorted by code units, so that those with a common prefix are adjacent. */
   private readonly seen: readonly string[];
   private readonly integersMatter: boolean;
   private readonly lengths: TellingLengths;
-  /** A short name for each value that is told apart, so that a key is not as long as its value. */
+  /** A short name for each distinguishable value, which keeps state keys short. */
   private readonly names = new Map<string, string>();
 
   constructor(operations: readonly Operation<KvInput, KvResult>[]) {
@@ -78,7 +78,7 @@ class ValueClasses {
     return name;
   }
 
-  /** The same value, or what is left of one that is long and that nobody can tell from others of its length. */
+  /** Returns the value, or only its length if it is long and indistinguishable from others of that length. */
   shorten(value: KvState['value']): KvState['value'] {
     if (typeof value !== 'string' || value.length <= MAX_UNSEEN_CHARACTERS || this.isToldApart(value)) return value;
     return { bytes: Buffer.byteLength(value) };
@@ -89,7 +89,7 @@ class ValueClasses {
     return this.isPrefixOfSeen(value) || (this.integersMatter && INTEGER.test(value));
   }
 
-  /** Of what is appended: with a text that no seen value contains, the result is unseen, whatever was before it. */
+  /** Classifies appended text. If no observed value contains it, the result is unobserved, whatever preceded it. */
   ofAppended(text: string): string {
     if (this.integersMatter || this.seen.some((value) => value.includes(text))) return `text ${text}`;
     return this.lengths.matter ? `unseen, ${Buffer.byteLength(text)} bytes` : 'unseen';
@@ -107,7 +107,7 @@ class ValueClasses {
   }
 }
 
-/** The values that a client can read off an answer. */
+/** Returns the values that a reply reveals. */
 function valuesIn(result: KvResult): readonly string[] {
   const value = 'value' in result ? result.value : 'old' in result ? result.old : null;
   return value === null || value === undefined ? [] : [value];

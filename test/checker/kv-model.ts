@@ -30,7 +30,10 @@ export type KvInput =
   | { readonly type: 'incr'; readonly delta: string }
   /** A missing key counts as empty. */
   | { readonly type: 'append'; readonly value: string }
-  /** Nobody's request: a loss of data was declared that the key may have been part of. It is missing from then on, or as it was. */
+  /**
+   * Not a request, but a declared data loss that may include the key. Afterwards the key is either missing or
+   * unchanged.
+   */
   | { readonly type: 'lose' };
 
 /** What the client saw. A field that is left out was not seen, and is not checked. */
@@ -39,9 +42,9 @@ export type KvResult =
   | { readonly type: 'get'; readonly value: string | null; readonly version?: number | undefined }
   | {
       readonly type: 'set';
-      /** False: the condition failed. */
+      /** It is false if the condition failed. */
       readonly applied: boolean;
-      /** Of the new value; if the condition failed, of the present one (0: missing). */
+      /** The version of the new value or, if the condition failed, of the current one (0 if missing). */
       readonly version?: number | undefined;
       /** The value before the operation; null if missing. */
       readonly old?: string | null | undefined;
@@ -55,7 +58,9 @@ export type KvResult =
   /** `length` of the new value in bytes of UTF-8. */
   | { readonly type: 'append'; readonly length?: number | undefined; readonly version?: number | undefined };
 
-/** A value of which only the length is left: no answer shows it or anything that it can become. In bytes of UTF-8. */
+/**
+ * A value that is reduced to its length in bytes of UTF-8, because no reply shows it or anything that it can become.
+ */
 export interface UnseenValue {
   readonly bytes: number;
 }
@@ -75,7 +80,10 @@ const NONE: readonly number[] = [];
 const INT64_MAX = 2n ** 63n - 1n;
 const INT64_MIN = -(2n ** 63n);
 
-/** The state after a put of `value` whose version was seen, or not. Empty when that version is not above the last. */
+/**
+ * Returns the state after a put of `value`, with or without an observed version. The result is empty if that version is
+ * not above the last.
+ */
 function put(state: KvState, value: string | UnseenValue, version: number | undefined): readonly KvState[] {
   if (version === undefined) return [{ value, version: state.version + 1, known: false, excluded: NONE }];
   return version > state.version ? [{ value, version, known: true, excluded: NONE }] : [];
@@ -109,7 +117,7 @@ interface Branch {
   readonly holds: boolean;
 }
 
-/** The ways in which a condition may turn out. Both, when the version is not known. */
+/** Returns the possible outcomes of a condition, which are both if the version is unknown. */
 function branchesOf(state: KvState, condition: KvCondition | undefined): readonly Branch[] {
   switch (condition?.type) {
     case undefined:

@@ -4,11 +4,11 @@
 import type { Operation } from './operation.js';
 
 /**
- * Items to be taken in ascending order of their numbers, items without a number at any time. Taking and putting back cost
- * constant time, as long as what was taken last is put back first.
+ * Holds items that must be taken in ascending order of their numbers; items without a number may be taken at any time.
+ * Taking and restoring cost constant time, provided that items are restored in reverse order.
  */
 export class Ladder {
-  /** The rung of each item, -1 for none. Rungs count the different numbers upwards. */
+  /** The rung of each item, or -1 for none. Rungs are the ranks of the distinct numbers. */
   private readonly rungOf: Int32Array;
   /** Items left on each rung. */
   private readonly left: Int32Array;
@@ -52,8 +52,8 @@ export class Ladder {
 }
 
 /**
- * Whether an operation had returned before one with a lower order was invoked, so that no linearization can exist.
- * @param answered in the order of invocation
+ * Returns whether an operation returned before one with a lower order was invoked, so that no linearization can exist.
+ * @param answered In the order of invocation.
  */
 export function orderContradictsTime(
   answered: readonly { readonly operation: Operation<unknown, unknown>; readonly order: number | undefined }[],

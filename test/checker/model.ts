@@ -10,52 +10,55 @@ export interface Model<State, Input, Result> {
   readonly initial: State;
 
   /**
-   * Every state that the operation may lead to from `state`; empty when `result` is impossible there. Without a result
-   * (the answer was lost) every state that taking effect may lead to. Pure; throws when `result` is one of another
-   * kind of operation.
+   * Returns every state that the operation may lead to from `state`, or none if `result` is impossible there. Without a
+   * result (the reply was lost), it returns every state that taking effect may lead to. It is pure, and throws if
+   * `result` belongs to another kind of operation.
    */
   step(state: State, input: Input, result: Result | undefined): readonly State[];
 
   /**
-   * A number that does not fall along any linearization, which the answer tells (a version): among the operations that
-   * have one, a lower one takes effect before a higher one. Undefined when the answer tells none.
+   * Returns a number from the reply, such as a version, that never decreases along a linearization: an operation with a
+   * lower number takes effect before one with a higher number. It is undefined if the reply has none.
    */
   order(input: Input, result: Result): number | undefined;
 
-  /** What can be told apart by the answers of these operations, all of one key. */
+  /** Returns the equivalence that the replies to these operations on one key induce. */
   equivalence(operations: readonly Operation<Input, Result>[]): Equivalence<State, Input>;
 
   /** Whether the operation, given that result, leaves every state's concrete content alone. Without a result: always. */
   isReadOnly(input: Input, result: Result | undefined): boolean;
 
   /**
-   * Whether the operation without a result makes anything before it irrelevant: for all states s and each t reached from s
-   * by operations, what it makes of s covers what it makes of t.
+   * Returns whether the operation without a result makes everything before it irrelevant: for every state s and each
+   * state t reachable from s, its result on s covers its result on t.
    */
   overwrites(input: Input): boolean;
 
-  /** A short label, such as `set a → v5`; `?` in the place of an unknown result. */
+  /** Returns a short label, such as `set a → v5`, with `?` for an unknown result. */
   describe(input: Input, result: Result | undefined): string;
   describeState(state: State): string;
 }
 
-/** The same model without the hint of an order: slower, but stuck only where an answer does not fit. */
+/** The same model without the order hint. It is slower, but gets stuck only where a reply does not fit. */
 export function withoutOrder<State, Input, Result>(model: Model<State, Input, Result>): Model<State, Input, Result> {
   return { ...model, order: () => undefined };
 }
 
 /**
- * What need not be told apart when certain answers are all that is to be explained. It is only there to spare the search
- * work: telling everything apart is right as well.
+ * Defines which states need not be distinguished to explain certain replies. It only reduces the search: distinguishing
+ * all states is correct too.
  */
 export interface Equivalence<State, Input> {
   /** States with different keys are unrelated: neither covers the other. */
   stateKey(state: State): string;
 
-  /** A state that takes no more memory and that no answer can tell from this one; often the same. */
+  /** Returns a state that is no larger, and that no reply can distinguish from this one. It is often the same state. */
   shorten(state: State): State;
 
-  /** For two states with one key: whether each answer that can be explained from `b` can be from `a`. Reflexive, transitive. */
+  /**
+   * For two states with the same key, returns whether every reply that `b` explains is also explained by `a`. The
+   * relation is reflexive and transitive.
+   */
   covers(a: State, b: State): boolean;
 
   /** Inputs with one key are interchangeable as long as their results are unknown. */

@@ -4,7 +4,7 @@
  */
 export class OpenList {
   readonly count: number;
-  /** Node `count` is head and end. */
+  /** Node `count` is the sentinel. */
   private readonly next: Int32Array;
   private readonly previous: Int32Array;
 
@@ -14,12 +14,12 @@ export class OpenList {
     this.previous = Int32Array.from({ length: count + 1 }, (_, index) => (index === 0 ? count : index - 1));
   }
 
-  /** The first number left; `count` when none is. */
+  /** Returns the first remaining number, or `count` if there is none. */
   first(): number {
     return this.after(this.count);
   }
 
-  /** The number left after this one; `count` when none is. */
+  /** Returns the next remaining number, or `count` if there is none. */
   after(number: number): number {
     return this.next[number] ?? this.count;
   }

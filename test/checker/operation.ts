@@ -18,16 +18,16 @@ export interface Operation<Input, Result> {
   /** Unique in its history. */
   readonly id: number;
   readonly client: string;
-  /** Operations on different keys are independent and are checked apart. */
+  /** Operations on different keys are independent, and are checked separately. */
   readonly key: string;
   readonly input: Input;
   readonly outcome: OperationOutcome<Result>;
-  /** Place of the invocation in the order of events. */
+  /** The position of the invocation in the order of events. */
   readonly invokedAt: number;
-  /** Place of the return, not below `invokedAt`; Infinity if and only if the outcome is unknown. */
+  /** The position of the return, at least `invokedAt`. It is Infinity if and only if the outcome is unknown. */
   readonly returnedAt: number;
   readonly invokedMs: number;
-  /** When the client got its answer or gave up waiting; undefined when the history ends before. */
+  /** The time at which the client got its reply or gave up, or undefined if the history ends earlier. */
   readonly returnedMs?: number | undefined;
 }
 
@@ -45,7 +45,7 @@ export function partitionByKey<Input, Result>(
   return partitions;
 }
 
-/** The same operation with its answer forgotten. A history that is linearizable stays so. */
+/** Returns the same operation without its reply. A linearizable history stays linearizable. */
 export function withUnknownOutcome<Input, Result>(operation: Operation<Input, Result>): Operation<Input, Result> {
   return { ...operation, outcome: { type: 'unknown' }, returnedAt: Infinity };
 }

@@ -5,7 +5,7 @@
  */
 import type { Operation } from './operation.js';
 
-/** What is drawn of one operation. */
+/** The drawing of one operation. */
 export interface PictureOperation {
   readonly operation: Operation<unknown, unknown>;
   readonly label: string;
@@ -21,7 +21,7 @@ export interface Bar extends PictureOperation {
   readonly left: number;
   readonly right: number;
   readonly top: number;
-  /** Whether it goes on after the right end of the picture: nobody knows when, or if, it takes effect. */
+  /** Whether it extends beyond the right edge, because it is unknown when or whether it takes effect. */
   readonly open: boolean;
   /** Where it takes effect in the linearization. */
   readonly pointX?: number | undefined;
@@ -59,7 +59,10 @@ const CHARACTER_WIDTH = 7.3;
 const LABEL_GAP = 12;
 const TICK_GAP = 64;
 
-/** Puts the operations of one client into as few lanes as their overlaps allow; open ones keep their lane to the end. */
+/**
+ * Assigns the operations of one client to as few lanes as their overlaps allow. An unfinished operation keeps its lane
+ * to the end.
+ */
 function lanesOf(operations: readonly PictureOperation[]): readonly (readonly PictureOperation[])[] {
   const lanes: PictureOperation[][] = [];
   for (const operation of operations) {
@@ -70,7 +73,7 @@ function lanesOf(operations: readonly PictureOperation[]): readonly (readonly Pi
   return lanes;
 }
 
-/** Clients in the order of their names, numbers in names counting as numbers. */
+/** Sorts clients by name, in natural order. */
 function byClient(operations: readonly PictureOperation[]): readonly [string, readonly PictureOperation[]][] {
   const clients = new Map<string, PictureOperation[]>();
   for (const drawn of operations) {
@@ -80,7 +83,7 @@ function byClient(operations: readonly PictureOperation[]): readonly [string, re
   return [...clients].sort(([a], [b]) => a.localeCompare(b, 'en', { numeric: true }));
 }
 
-/** Columns of a picture: the places of its events, in order, with what lies between them. */
+/** The columns of a picture: the positions of its events, in order, and the gaps between them. */
 class Columns {
   private readonly ranks = new Map<number, number>();
   private readonly xs: number[];
@@ -93,7 +96,7 @@ class Columns {
     const places = operations.flatMap(({ operation }) => [operation.invokedAt, operation.returnedAt]);
     const finite = [...new Set(places)].filter(Number.isFinite).sort((a, b) => a - b);
     for (const [rank, place] of finite.entries()) this.ranks.set(place, rank);
-    /** For a column: the columns before it whose labels end before it starts, with the width they need. */
+    /** For each column, the earlier columns whose labels must end before it starts, with their widths. */
     const needs = new Map<number, { readonly from: number; readonly width: number }[]>();
     for (const lane of lanes) {
       for (const [index, { operation, label }] of lane.entries()) {
@@ -116,7 +119,7 @@ class Columns {
     return this.ranks.get(place) ?? this.ranks.size;
   }
 
-  /** Of a column; one past the last is the right end. */
+  /** The x coordinate of a column. One past the last column is the right edge. */
   x(rank: number): number {
     return this.xs[rank] ?? this.end;
   }
@@ -127,8 +130,8 @@ class Columns {
 }
 
 /**
- * The column after which each linearized operation takes effect: as early as its invocation and its forerunners allow.
- * Keyed by operation, in the order of the linearization.
+ * Returns the column after which each linearized operation takes effect, which is as early as its invocation and its
+ * predecessors allow. The result is keyed by operation, in the order of the linearization.
  */
 function pointColumns(operations: readonly PictureOperation[]): Map<PictureOperation, number> {
   const places = operations.flatMap(({ operation }) => [operation.invokedAt, operation.returnedAt]);
@@ -179,7 +182,7 @@ export function layOut(operations: readonly PictureOperation[]): Layout {
   return { width: columns.end + MARGIN, height: top + AXIS_HEIGHT, rows, bars, ticks: ticksOf(ordered, columns) };
 }
 
-/** Points that fall between the same two columns share the room evenly. */
+/** Points between the same two columns are spaced evenly. */
 function placePoints(
   points: ReadonlyMap<PictureOperation, number>,
   pointsAfter: ReadonlyMap<number, number>,

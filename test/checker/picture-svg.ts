@@ -55,7 +55,7 @@ function drawOrder(bars: readonly Bar[]): string {
   return `<polyline class="order" points="${points.join(' ')}"/>`;
 }
 
-/** The names of the clients, drawn apart so that they stay in sight while the timeline is scrolled. */
+/** Draws the client names separately, so that they stay visible while the timeline scrolls. */
 export function drawNames(layout: Layout, width: number): string {
   const names = layout.rows.map(({ client, top }) => {
     const shown = client.length > 8 ? `${client.slice(0, 7)}…` : client;
@@ -65,7 +65,7 @@ export function drawNames(layout: Layout, width: number): string {
   return `<svg class="names" width="${width}" height="${px(layout.height)}" aria-hidden="true">${names.join('')}</svg>`;
 }
 
-/** @param description what the picture shows, for those who cannot see it */
+/** @param description The alternative text. */
 export function drawTimeline(layout: Layout, description: string): string {
   const { width, height, rows, bars, ticks } = layout;
   const stripes = rows.map(

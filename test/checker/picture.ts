@@ -15,11 +15,11 @@ export interface PictureOptions {
   readonly title: string;
   readonly operationCount: number;
   readonly keyCount: number;
-  /** Keys that violate, of which the counterexamples may be only the first ones. */
+  /** The number of violating keys. Only the first ones may have counterexamples. */
   readonly violatedKeyCount: number;
 }
 
-/** Operations around the failure that are drawn; the page says how many are left out. */
+/** The number of operations that are drawn around the failure. The page says how many are omitted. */
 const MAX_CONTEXT = 48;
 const MAX_TABLE_ROWS = 24;
 const NAMES_WIDTH = 76;

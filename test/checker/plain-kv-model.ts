@@ -7,7 +7,7 @@ import type { Model } from './model.js';
 
 interface PlainState {
   readonly value: string | null;
-  /** Of the value; for a missing key that of the last one; 0 before the first. */
+  /** The version of the value, or of the last value for a missing key, or 0 before the first. */
   readonly version: number;
 }
 

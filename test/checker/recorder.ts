@@ -10,7 +10,7 @@ export interface RecordedCall<Input> {
   readonly input: Input;
 }
 
-/** One event of a history; its place is its position in the list of events. */
+/** One event of a history. Its index in the list of events gives its order. */
 export type HistoryEvent<Input, Result> =
   | {
       readonly type: 'invoke';
@@ -23,7 +23,7 @@ export type HistoryEvent<Input, Result> =
   | { readonly type: 'done'; readonly id: number; readonly result: Result; readonly timeMs: number }
   | { readonly type: 'not-done' | 'unknown'; readonly id: number; readonly timeMs: number };
 
-/** One operation under way. Exactly one of its methods is called, once; never calling any means unknown. */
+/** An operation in flight. At most one of its methods is called, once; if none is, the outcome is unknown. */
 export interface OperationHandle<Result> {
   readonly id: number;
   done(result: Result, timeMs: number): void;
@@ -41,7 +41,7 @@ export class HistoryRecorder<Input, Result> {
     this.onEvent = onEvent;
   }
 
-  /** @param timeMs any clock; shown to people, without meaning for the check */
+  /** @param timeMs From any clock. It is only displayed, and does not affect the check. */
   invoke(client: string, call: RecordedCall<Input>, timeMs: number): OperationHandle<Result> {
     const id = this.nextId++;
     this.record({ type: 'invoke', id, client, key: call.key, input: call.input, timeMs });
@@ -75,8 +75,8 @@ export class HistoryRecorder<Input, Result> {
 }
 
 /**
- * The operations that a well-formed list of events tells of (each id invoked once, before it returns at most once), in the
- * order of their invocations.
+ * Returns the operations of a well-formed list of events, in the order of their invocations. In such a list each id is
+ * invoked once, and then returns at most once.
  */
 export function operationsOf<Input, Result>(
   events: readonly HistoryEvent<Input, Result>[],

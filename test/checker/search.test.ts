@@ -11,7 +11,7 @@ import { searchLinearization, type SearchResult } from './search.js';
 type RegisterOperation = Operation<RegisterInput, RegisterResult>;
 
 const PLENTY = 1_000_000;
-/** Above the greatest version that the generator lets a client see by more than there are operations. */
+/** This exceeds the greatest version that the generator lets a client see by more than the number of operations. */
 const MAX_VERSION = 12;
 
 function operation(

@@ -34,8 +34,8 @@ export interface SearchResult<State, Input, Result> {
   /** Work done, in calls of the model; at most the budget. */
   readonly steps: number;
   /**
-   * The linearization, or the longest partial one that was found (by answered operations); its last one is answered. Empty when
-   * the order that the answers tell contradicts real time, which needs no search.
+   * The linearization or, failing that, the partial one with the most answered operations, which ends with an answered
+   * one. It is empty if the order of the replies contradicts real time, which needs no search.
    */
   readonly longest: readonly LinearizedStep<State, Input, Result>[];
   /** Operations that could come next in real time where `longest` ends, none of which fits. Empty if linearizable. */
@@ -159,7 +159,7 @@ class Search<State, Input, Result> {
     if (configuration.last?.type === 'answered') this.putBack(configuration.last.index);
   }
 
-  /** Called before each step back, so that the copy is made once a climb and not once a step. */
+  /** Called before each backtracking step, so that the copy is made once per ascent and not once per step. */
   private keepLongest(): void {
     if (this.linearizedCount <= this.longestCount) return;
     this.longestCount = this.linearizedCount;
@@ -179,8 +179,8 @@ class Search<State, Input, Result> {
   }
 
   /**
-   * What may be linearized next. Lazy: the list of answered operations changes below a suspended iterator, but is as it
-   * was whenever the iterator is resumed.
+   * Yields the operations that may be linearized next. It is lazy: the list of answered operations changes while the
+   * iterator is suspended, but is restored before it resumes.
    */
   private *successorsOf(from: Configuration<State>): Generator<Configuration<State>, void> {
     const { candidates, earliestReturn } = this.candidates();
@@ -213,7 +213,10 @@ class Search<State, Input, Result> {
     }
   }
 
-  /** Answered operations that no other one left precedes in real time or in the order of the model, earliest return first: the likeliest order of taking effect. */
+  /**
+   * Returns the answered operations that no remaining one precedes in real time or in the model's order. The earliest
+   * return comes first, since that is the likeliest order.
+   */
   private candidates(): { readonly candidates: readonly number[]; readonly earliestReturn: number } {
     const candidates: number[] = [];
     let earliestReturn = Infinity;
@@ -292,9 +295,9 @@ class Search<State, Input, Result> {
 }
 
 /**
- * Whether the operations of one key have a linearization.
- * @param operations all of one key, in any order; those that were not done are left out
- * @param maxSteps calls of the model after which the verdict is `undecided`; at least 1
+ * Returns whether the operations of one key have a linearization.
+ * @param operations In any order. Those that were not done are ignored.
+ * @param maxSteps The number of model steps, at least 1, after which the verdict is `undecided`.
  */
 export function searchLinearization<State, Input, Result>(
   model: Model<State, Input, Result>,

@@ -12,7 +12,7 @@ export class SeenConfigurations<State> {
   private readonly seen = new Map<string, readonly SeenConfiguration<State>[]>();
   private readonly covers: (a: State, b: State) => boolean;
 
-  /** @param covers for two states that are kept under one key: whether the first allows all that the second allows */
+  /** @param covers For two states with the same key, returns whether the first allows all that the second allows. */
   constructor(covers: (a: State, b: State) => boolean) {
     this.covers = covers;
   }

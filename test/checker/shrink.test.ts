@@ -42,7 +42,7 @@ describe('a violation', () => {
     const counterexample = shrinkViolation(kvModel, onlyFailure(recorder.operations()));
     expect(counterexample.operations.map(({ id }) => id)).toEqual([0, 1, 2, 3, 4, 5]);
     expect(counterexample.search.stuck.map(({ id }) => id)).toEqual([5]);
-    // Who read `a`, then `b`, then `a` again needs no answer of a writer to know that something is wrong.
+    // Reading `a`, then `b`, then `a` again is a violation even without any writer's reply.
     expect(counterexample.essential.map(({ id }) => id)).toEqual([2, 4, 5]);
     expect(counterexample.minimal).toBe(true);
   });

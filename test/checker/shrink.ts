@@ -18,7 +18,10 @@ import { searchLinearization, type SearchResult } from './search.js';
 
 export interface Counterexample<State, Input, Result> {
   readonly key: string;
-  /** The history up to the first return that cannot be explained; what had not returned by then is of unknown outcome. */
+  /**
+   * The history up to the first return that cannot be explained. Operations that had not returned by then have an
+   * unknown outcome.
+   */
   readonly operations: readonly Operation<Input, Result>[];
   /** The longest linearization of `operations`, and what is stuck there. */
   readonly search: SearchResult<State, Input, Result>;
@@ -26,14 +29,17 @@ export interface Counterexample<State, Input, Result> {
   readonly essential: readonly Operation<Input, Result>[];
   /** The longest linearization when only the answers of `essential` are kept. */
   readonly essentialSearch: SearchResult<State, Input, Result>;
-  /** Whether without any one of the essential answers the rest is linearizable. False when that is too hard to tell. */
+  /**
+   * Whether removing any one of the essential replies makes the rest linearizable. It is false if that could not be
+   * decided.
+   */
   readonly minimal: boolean;
 }
 
 export interface ShrinkOptions {
-  /** Calls of the model for one attempt; an attempt that needs more counts as failed. */
+  /** The model steps for one attempt. An attempt that needs more counts as failed. */
   readonly maxStepsPerAttempt?: number | undefined;
-  /** Calls of the model in all. */
+  /** The model steps for all attempts. */
   readonly maxSteps?: number | undefined;
 }
 
@@ -65,7 +71,7 @@ class Shrinker<State, Input, Result> {
     return verdict === 'violation';
   }
 
-  /** The shortest prefix that violates; the whole when shorter ones are too hard to judge. */
+  /** Returns the shortest violating prefix, or the whole history if shorter prefixes cannot be decided. */
   cut(operations: readonly Operation<Input, Result>[]): readonly Operation<Input, Result>[] {
     const places = answeredOf(operations)
       .map((operation) => operation.returnedAt)
@@ -123,9 +129,10 @@ function keepAnswers<Input, Result>(
 }
 
 /**
- * The longest linearization of operations that violate. First without the hint of an order, so that what is stuck does
- * not fit the state; when that is too hard, with it. The longer of the two, should neither come to an end.
- * @param steps that a search of more operations took
+ * Returns the longest linearization of violating operations. It first searches without the order hint, so that the
+ * stuck operations really do not fit the state, and uses the hint if that is too hard. If neither search finishes, it
+ * returns the longer result.
+ * @param steps The steps that a search of more operations took.
  */
 function explain<State, Input, Result>(
   model: Model<State, Input, Result>,

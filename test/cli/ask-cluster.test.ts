@@ -7,7 +7,7 @@ import { portHint } from '../../src/cli/hints/port-hint.js';
 import { askCluster } from '../../src/cli/ask-cluster.js';
 import { FakeCache, NO_ADMIN } from '../support/fake-cache.js';
 
-/** A node that does with `add` what the test says. */
+/** Starts a fake node whose `add` the test implements. */
 async function startNode(
   add: () => Promise<void>,
 ): Promise<{ readonly server: ClientServer; readonly address: string }> {
@@ -27,7 +27,7 @@ test('a change is not asked of the next node when it may be done already, and it
   const ask = (): Promise<void> => askCluster(flags, (address, timeoutMs) => addNode(address, 'n4', timeoutMs));
   await expect(ask()).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN', outcome: 'unknown' });
   expect(asked).toBe(0);
-  // Now nobody listens there, so nothing is done there.
+  // Nothing listens at that address now, so the request has no effect.
   await ask();
   expect(asked).toBe(1);
   await other.server.close(0);

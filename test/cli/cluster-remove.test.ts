@@ -19,13 +19,13 @@ afterEach(async () => {
 });
 
 interface Answers {
-  /** In turn; the last one for good. */
+  /** The successive reports. The last one repeats. */
   readonly reports: readonly (ClusterReport | ErrorCode)[];
-  /** In turn: how each request to remove the node ends. */
+  /** The outcomes of the successive requests to remove the node. */
   readonly removals: readonly ('done' | ErrorCode)[];
 }
 
-/** What the command returns, and what it says. */
+/** Returns the command's result and output. */
 async function remove(node: string, answers: Answers): Promise<{ readonly result: unknown; readonly said: string }> {
   const [reports, removals] = [[...answers.reports], [...answers.removals]];
   const answer = <T>(given: T | ErrorCode | undefined): Promise<T> =>

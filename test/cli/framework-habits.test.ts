@@ -38,7 +38,7 @@ test.each([
   ['cluster remove'],
   ['bench report'],
 ])('`%s` does not take stdin for the argument that is missing', async (command) => {
-  // What a script pipes in may be a value, or the list that its loop goes through.
+  // Standard input may be a value, or the list that a shell loop iterates over.
   const { exitCode, stderr } = await commandHere(command.split(' '), { input: 'a' });
   expect(stderr).toMatch(/^error: Missing 1 required arg/);
   expect(exitCode).toBe(2);

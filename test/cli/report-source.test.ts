@@ -6,7 +6,7 @@ import { newMap } from '../cluster/some-maps.js';
 import { clusterOf, DOWN } from './some-reports.js';
 
 const KNOWS = clusterOf(newMap(2, 1));
-/** As a node tells it that has no place yet: nobody else is up as far as it knows. */
+/** Returns the report of a node that has not joined yet, and so knows of no other node that is up. */
 const KNOWS_NOTHING: ClusterReport = {
   ...clusterOf(newMap(2, 1), { 1: { role: 'joining' }, 2: DOWN, 3: DOWN }),
   clusterId: '',

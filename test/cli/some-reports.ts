@@ -48,7 +48,7 @@ export function eccOf(number: number, changed: Partial<EccNodeReport> = {}): Ecc
 
 export const DOWN: Partial<NodeReport> = { up: false, role: 'down', pid: 0, clusterSize: 0, ecc: undefined };
 
-/** In ecc mode with that map, RS(2,1); else in raft mode. */
+/** The report is of ecc mode with RS(2,1) if there is a map, and otherwise of raft mode. */
 export function clusterOf(map: ClusterMap | undefined, changed: Changes = {}): ClusterReport {
   const mode = map === undefined ? 'raft' : 'ecc';
   const nodes = [1, 2, 3].map((number) => reportOf(number, mode, changed[number]));
@@ -65,7 +65,7 @@ export function clusterOf(map: ClusterMap | undefined, changed: Changes = {}): C
   };
 }
 
-/** For n`number`, of group 0. */
+/** Returns the state of group 0 on n`number`. */
 export function transferTo(number: number, changed: Partial<TransferReport> = {}): TransferReport {
   const bytes = { totalBytes: 4_096, doneBytes: 1_024, keptBytes: 0, bytesPerSecond: 512 };
   return { group: 0, position: 0, ...life(number), ...bytes, ...changed };

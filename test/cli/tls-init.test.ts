@@ -54,7 +54,7 @@ test('invalid input is refused with a remedy, and nothing is overwritten', async
     exitCode: 2,
     stderr: expect.stringMatching(/is not a valid client/) as string,
   });
-  // These would be written over the authority or its key, and over the certificate of the node.
+  // These names would overwrite the authority, its key, or the node's certificate.
   for (const [args, told] of [
     [['--client', 'ca-key'], /ca-key\.pem is reserved for a key: choose another name/],
     [['n1-key=10.0.0.1'], /n1-key\.pem is reserved for a key: choose another name/],

@@ -16,7 +16,7 @@ afterEach(async () => {
   for (const node of nodes.splice(0)) await node.kill();
 });
 
-/** Nodes with one content; the one at `leader` leads. */
+/** Starts nodes that share one store. The one at `leader` leads. */
 async function cluster(count: number, leader: number): Promise<FakeNode[]> {
   const answers = mapAnswers();
   const started = await Promise.all(Array.from({ length: count }, () => FakeNode.start(answers)));

@@ -14,7 +14,10 @@ let nodes: FakeNode[];
 let client: DcacheClient;
 let mapIndex: number;
 
-/** Three nodes with one content; group g has its two partitions on nodes g and g + 1. The client knows the first node only. */
+/**
+ * Starts three nodes that share one store. Group g has its two partitions on nodes g and g + 1. The client knows only
+ * the first node.
+ */
 beforeEach(async () => {
   const answers = mapAnswers();
   nodes = await Promise.all([1, 2, 3].map(() => FakeNode.start(answers)));
@@ -26,7 +29,7 @@ beforeEach(async () => {
   for (const node of nodes) node.received.length = 0;
 });
 
-/** A client that has heard who leads what. */
+/** Returns a client that has fetched the topology. */
 async function connected(): Promise<DcacheClient> {
   const made = new DcacheClient({ endpoints: [nodes[0]?.address ?? ''] });
   await made.count();
@@ -38,7 +41,10 @@ afterEach(async () => {
   for (const node of nodes) await node.kill();
 });
 
-/** The address of each partition's primary. @param stand takes the place of a node, by index */
+/**
+ * Returns the address of each partition's primary.
+ * @param stand Replaces a node, by index.
+ */
 function primaries(stand: Readonly<Record<number, number>> = {}): string[] {
   const holders = [0, 1, 1, 2, 2, 0];
   return holders.map((holder) => nodes[stand[holder] ?? holder]?.address ?? '');

@@ -10,7 +10,7 @@ const cleanups: (() => Promise<void>)[] = [];
 let values: Map<string, Uint8Array>;
 let node: FakeNode;
 
-/** As mapAnswers, with conditions, the value before, and deletes. */
+/** Like mapAnswers, but with conditions, previous values and deletes. */
 function answersOf(stored: Map<string, Uint8Array>): Answer {
   const others = mapAnswers(stored);
   return (request, timeoutMs) => {
@@ -44,7 +44,7 @@ function clientOf<V = string>(options: ConstructorParameters<typeof DcacheClient
   return client;
 }
 
-/** A computation that ends when the test says so. */
+/** Returns a computation that the test finishes. */
 function held<V>(value: V): {
   readonly produce: () => Promise<V>;
   readonly end: () => void;

@@ -3,7 +3,7 @@ import { basename, join } from 'node:path';
 import ts from 'typescript';
 import { expect, test } from 'vitest';
 
-/** Programs that have the package as a dependency, and know no more than its types. */
+/** Programs that depend on the package, and know only its types. */
 const PROJECT = join(import.meta.dirname, 'programs');
 
 interface Mistake {

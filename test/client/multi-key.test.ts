@@ -34,7 +34,7 @@ test.each([
   for (const call of calls) {
     const arrived = node.received.length;
     await expect(call()).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED', failures: { length: KEYS.length } });
-    // Those after the first ones were not begun.
+    // The later requests were not started.
     expect(node.received.length - arrived).toBeLessThan(KEYS.length / 2);
   }
   await client.close();

@@ -18,7 +18,7 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-/** Links that it has made: a Session is dialled by gRPC. */
+/** The links that it has opened. A Session is dialled by gRPC instead. */
 class CountingDialer implements Dialer {
   links = 0;
   readonly secure = PLAIN.secure.bind(PLAIN);
@@ -58,7 +58,7 @@ const set = (key: string, value: string, returnOld = false): KvRequest => ({
 const get = (key: string): KvRequest => ({ type: 'get', key: bytes(key) });
 const ask = (client: NodeClient, request: KvRequest): Promise<KvReply> => client.execute(request, 30_000, undefined);
 
-/** Asks one thing after the other until the link stands. */
+/** Sends requests until the link is open. */
 async function link({ client, dialer }: Scene): Promise<void> {
   for (let i = 0; i < 50; i++) await ask(client, get('link'));
   expect(dialer.links).toBe(1);
@@ -107,7 +107,7 @@ test('requests for one key arrive in order, whichever transport they use', async
   const scene = await open(({ type }) => (type === 'get' ? MISS : DONE));
   await link(scene);
   const { client, node } = scene;
-  // Answers come in bunches, so that there is always something under way.
+  // Replies arrive in bursts, so that a request is always in flight.
   node.answer = (request) => {
     return new Promise((resolve) => waiting.push(() => resolve(request.type === 'get' ? MISS : DONE)));
   };
@@ -157,7 +157,7 @@ test('after a link was idle, the next request uses the session', async () => {
   const session = vi.spyOn(client['session'], 'send');
   await ask(client, get('a'));
   expect(session).not.toHaveBeenCalled();
-  // As after a machine has slept: the other clock has stood still.
+  // This simulates a suspended machine, whose monotonic clock has stood still.
   const now = Date.now();
   vi.spyOn(Date, 'now').mockReturnValue(now + 60_000);
   await ask(client, get('a'));

@@ -58,7 +58,10 @@ async function nobody(): Promise<string> {
   return `127.0.0.1:${port}`;
 }
 
-/** An address where the first connection is taken and nothing is said on it, as by a node that is very busy; further ones lead to `node`. */
+/**
+ * Returns an address whose first connection is accepted but stays silent, as on a very busy node. Later connections
+ * reach `node`.
+ */
 async function busyAtFirst(node: FakeNode): Promise<string> {
   let connections = 0;
   const server = createServer((socket) => {

@@ -13,7 +13,7 @@ interface Format<T> {
 }
 
 export function describeFormat<T>(name: string, { some, encode, decode }: Format<T>): void {
-  /** True if the bytes are read as something; anything but MalformedBytes fails the test. */
+  /** Returns whether the bytes decode. Any error other than MalformedBytes fails the test. */
   const isRead = (bytes: Uint8Array): boolean => {
     try {
       decode(bytes);

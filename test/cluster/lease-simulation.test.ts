@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { Code } from '../../src/cluster/code-layout.js';
 import { LeaseSimulation } from './lease-simulation.js';
 
-/** Seeds that between them try everything that the test below wants tried. */
+/** Together, these seeds reach every situation that the test below requires. */
 const SEEDS = [1, 2, 3, 4];
 
 test.each<Code>([

@@ -32,17 +32,20 @@ const STEP_MS = 10;
 
 interface Leader {
   readonly monitor: NodeObserver;
-  /** When a newer leader was elected; it goes on without knowing. */
+  /** The time at which a newer leader was elected. This leader continues without knowing. */
   deposed: boolean;
   quorumContactMs: number;
-  /** Planned and proposed, one a group at most, and when each will be committed; lost if the leader is deposed before. */
+  /**
+   * The proposed commands, at most one per group, with their commit times. They are lost if the leader is deposed
+   * first.
+   */
   proposals: readonly { readonly command: MapCommand; readonly dueMs: number }[];
 }
 
-/** One process life. */
+/** One incarnation of a node. */
 class Process {
   readonly member: GroupMember;
-  /** Local milliseconds in one of the simulation: 0.96 to 1.05, within driftPercent of the leader's 1. */
+  /** The rate of its clock, from 0.96 to 1.05, which is within driftPercent of the leader's rate of 1. */
   readonly clockRate: number;
   readonly holder: LeaseHolder;
   readonly letGo = new Map<number, number>();
@@ -50,12 +53,12 @@ class Process {
   map: ClusterMap = EMPTY_MAP;
   nextHeartbeatMs = 0;
   pausedUntilMs = 0;
-  /** Until then its main thread does not let go of anything, though it runs. */
+  /** Until this time its main thread runs but releases no group. */
   stubbornUntilMs = 0;
-  /** It is about to stop, or so it says. */
+  /** Whether it has announced that it is stopping. */
   leaving = false;
   answeredIn = 0;
-  /** Grants that may become usable, and those that are. */
+  /** The pending grants, and the usable ones. */
   private pending: LeaseGrant[] = [];
   private usable: LeaseGrant[] = [];
 
@@ -75,7 +78,9 @@ class Process {
     if (grant !== undefined) this.pending.push(grant);
   }
 
-  /** I4(a): a grant counts once the map is applied up to its index; before, it extends nothing. It is for no group that it leaves out. */
+  /**
+   * Checks I4(a): a grant counts only once the map is applied up to its index, and never for a group that it excludes.
+   */
   holdsLeaseFor(group: number, nowMs: number): boolean {
     const nowHereMs = this.localMs(nowMs);
     this.usable = [...this.usable, ...this.pending.filter(({ mapIndex }) => mapIndex <= this.appliedIndex)].filter(
@@ -88,10 +93,10 @@ class Process {
 
 export interface Tally {
   readonly commands: Map<MapCommand['type'], number>;
-  /** Removals of a member that was primary of something, by process life that was still running. */
+  /** The number of removals of a primary whose incarnation was still running. */
   primariesOut: number;
   livePrimariesOut: number;
-  /** Promotions of a data holder for whom another one had acted. */
+  /** The number of promotions of a data holder that had an acting primary. */
   handedBack: number;
 }
 
@@ -111,7 +116,7 @@ export class LeaseSimulation {
   private messages: { readonly dueMs: number; readonly deliver: () => void }[] = [];
   private nowMs = 0;
   private terms = 0;
-  /** From when on nothing goes wrong any more. */
+  /** The time from which no faults are injected. */
   private healed = false;
 
   constructor(seed: number, code: Code) {
@@ -125,7 +130,7 @@ export class LeaseSimulation {
     for (const endMs = this.nowMs + durationMs; this.nowMs < endMs; this.nowMs += STEP_MS) this.step();
   }
 
-  /** No more trouble from now on. */
+  /** Stops injecting faults. */
   heal(): void {
     this.healed = true;
     this.badLinks.clear();
@@ -135,7 +140,7 @@ export class LeaseSimulation {
     }
   }
 
-  /** Groups with k in-sync lives that still run: the others have lost more than the code can bear. */
+  /** Returns the groups with k running in-sync incarnations. The others have lost more than the code tolerates. */
   get bearable(): readonly Group[] {
     return this.map.groups.filter((group) => this.running(group).length >= this.code.k);
   }
@@ -144,14 +149,14 @@ export class LeaseSimulation {
     return inSync.filter((member) => this.processes.some((other) => sameMember(other.member, member)));
   }
 
-  /** Whether every group keeps k in-sync lives without that one. */
+  /** Returns whether every group keeps k in-sync incarnations without that one. */
   private canSpare(member: GroupMember): boolean {
     return this.map.groups.every(
       (group) => this.running(group).filter((other) => !sameMember(other, member)).length >= this.code.k,
     );
   }
 
-  /** By position, how many nodes answer for that partition of the group. */
+  /** Returns how many nodes serve each partition of the group, by position. */
   answers({ id, acting }: Group): readonly number[] {
     return acting.map((_, position) => this.answering(id, position).length);
   }
@@ -197,8 +202,8 @@ export class LeaseSimulation {
   }
 
   /**
-   * A new leader; what the one before had proposed is lost. It has lost its quorum a minimum election timeout ago, or it has handed
-   * the leadership over, and its quorum has followed it up to now.
+   * Elects a new leader, and drops the proposals of the previous one. That leader either lost its quorum a minimum
+   * election timeout ago, or has transferred the leadership and had its quorum until now.
    */
   private elect(): void {
     const before = this.leaders.at(-1);
@@ -250,7 +255,7 @@ export class LeaseSimulation {
     if (command.type === 'promote') this.checkPromotion(before, command);
   }
 
-  /** I4(c) where it counts: when the removal takes effect. */
+  /** Checks I4(c) at the moment when the removal takes effect. */
   private checkRemoval(before: ClusterMap, command: Extract<MapCommand, { type: 'remove' }>): void {
     const group = before.groups[command.group];
     assert(group !== undefined, 'the group is there');
@@ -266,7 +271,7 @@ export class LeaseSimulation {
     );
   }
 
-  /** A holder takes over only when who acted for it has let go: then nothing that it was asked is without an answer. */
+  /** A holder takes over only after its acting primary has released the partition, so no request is left unanswered. */
   private checkPromotion(before: ClusterMap, command: Extract<MapCommand, { type: 'promote' }>): void {
     const group = before.groups[command.group];
     const position = group?.holders.indexOf(command.member.nodeId) ?? 0;
@@ -378,7 +383,10 @@ export class LeaseSimulation {
     }
   }
 
-  /** Who would answer a read, a paused process as well: it may have read its clock just before. */
+  /**
+   * Returns the nodes that would serve a read. That includes a paused process, which may have read its clock just
+   * before.
+   */
   private answering(groupId: number, position: number): readonly Process[] {
     return this.processes.filter((process) => {
       const group = process.map.groups[groupId];
@@ -390,7 +398,10 @@ export class LeaseSimulation {
     });
   }
 
-  /** Every member has applied this epoch or a later one: what the partition protocol sees to before a new primary serves. */
+  /**
+   * Returns whether every member has applied this epoch or a later one, which the partition protocol ensures before a
+   * new primary serves.
+   */
   private isPromised(group: Group, k: number, position: number): boolean {
     return membersOf(group, k, position).every((member) =>
       this.processes.some(

@@ -61,7 +61,7 @@ const someStep: fc.Arbitrary<Step> = fc.record({
   late: fc.oneof({ weight: 5, arbitrary: fc.constant(0) }, fc.nat({ max: 3 })),
 });
 
-/** The command of that kind as it would be planned from `map`; undefined where there is nothing to name. */
+/** Plans the command of that kind from `map`, or returns undefined if it has no target. */
 function commandFrom(map: ClusterMap, step: Step): MapCommand | undefined {
   const group = groupOf(map, step.group % map.groups.length);
   const { id, epoch, inSync, joining, holders } = group;
@@ -113,7 +113,7 @@ function commandFrom(map: ClusterMap, step: Step): MapCommand | undefined {
   }
 }
 
-/** All but a few of those in sync are lost. */
+/** Loses all but a few of the in-sync members. */
 function loss(group: Group, k: number, { place, incarnation }: Step): MapCommand {
   const { id, epoch, inSync, holders } = group;
   const survivors = inSync.filter((_, i) => (i + place) % inSync.length < neededMembers(group, k) - 1);
@@ -150,7 +150,7 @@ function expectSound(group: Group, k: number): void {
   }
 }
 
-/** Everybody has one role; the primary is a member; a primary is never a learner. */
+/** Checks that every node has one role, and that a primary is a member and never a learner. */
 function expectRolesAgree(group: Group, k: number, position: number): void {
   const members = membersOf(group, k, position);
   const primary = primaryOf(group, position);

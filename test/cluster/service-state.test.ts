@@ -26,7 +26,7 @@ const without =
 interface Scene {
   readonly map?: ClusterMap;
   readonly down?: readonly string[];
-  /** Nodes in their second life. */
+  /** Returns nodes in their second incarnation. */
   readonly restarted?: readonly string[];
   readonly hasLeader?: boolean;
   readonly lostGroups?: readonly number[];

@@ -17,7 +17,7 @@ import type { AttributedDeclaration, MapCommand } from '../../src/cluster/map/ma
 export const node = (number: number): NodeId => `n${number}` as NodeId;
 export const nodes = (count: number): NodeId[] => Array.from({ length: count }, (_, i) => node(i + 1));
 
-/** Node n`number` in its first life, or a later one. */
+/** Returns node n`number` in its first incarnation, or a later one. */
 export const life = (number: number, incarnation = 1): GroupMember => ({
   nodeId: node(number),
   incarnation: (100 * number + incarnation) as Incarnation,
@@ -25,7 +25,10 @@ export const life = (number: number, incarnation = 1): GroupMember => ({
 export const lives = (count: number, incarnation = 1): GroupMember[] =>
   Array.from({ length: count }, (_, i) => life(i + 1, incarnation));
 
-/** A map with the default groups, all members in their first life. Group 0 has position i on node n(i + 1). */
+/**
+ * Returns a map with the default groups, with all members in their first incarnation. Group 0 has position i on node
+ * n(i + 1).
+ */
 export function newMap(k: number, m: number, groupsPerNode = 1): ClusterMap {
   const groups = defaultGroups(nodes(k + m), k, m, groupsPerNode);
   return applyMapCommand(EMPTY_MAP, { type: 'create-groups', k, m, groups, members: lives(k + m) }, 1);
@@ -160,7 +163,7 @@ export const someMapCommand: fc.Arbitrary<MapCommand> = fc.oneof(
   fc.record({ type: fc.constant('acknowledge-loss' as const), group: someNumber, lossGeneration: someNumber }),
 );
 
-/** As bytes go: fields as they may be, not as they make sense. */
+/** Generates any encodable field values, including inconsistent ones. */
 export const someMap: fc.Arbitrary<ClusterMap> = fc
   .record({
     k: someNumber,
@@ -204,7 +207,7 @@ export const someHeartbeat = fc.record({
   unacknowledged: some(fc.record({ nodeId: someNodeId, ageMs: someNumber })),
   lastIndexes: some(fc.record({ group: someNumber, index: someNumber })),
   freeBytes: someNumber,
-  // Release 0.1.0 does not know these.
+  // Release 0.1.0 does not have these fields.
   mostPlaces: fc.constant(0),
   loads: fc.constant([]),
   packedFrom: fc.constant(0),
@@ -244,7 +247,7 @@ export const someHeartbeatReply = fc.record({
   ),
 });
 
-/** What the primary of the position says about a learner that is complete. */
+/** Returns the primary's report that a learner is complete. */
 export function declared(
   map: ClusterMap,
   group: number,
@@ -257,7 +260,9 @@ export function declared(
   return { group, position, epoch: groupOf(map, group).epoch, learner, joinIndex, by };
 }
 
-/** The map after the first node has left all groups and begins to learn in each, in its second life. */
+/**
+ * Returns the map after the first node has left all groups and rejoined each as a learner, in its second incarnation.
+ */
 export function withFirstNodeBack(map: ClusterMap): ClusterMap {
   const out = map.groups.map(({ id }) => ({ type: 'remove', group: id, epoch: 1, member: life(1) }) as const);
   const back = map.groups.map(({ id }) => {
@@ -266,7 +271,7 @@ export function withFirstNodeBack(map: ClusterMap): ClusterMap {
   return applyAll(map, [...out, ...back]);
 }
 
-/** A report that these places of the node that is back are complete. */
+/** Returns a report that these positions of the returning node are complete. */
 export function firstNodeIsComplete(
   map: ClusterMap,
   ...places: readonly (readonly [group: number, position: number])[]

@@ -40,7 +40,7 @@ export const THREE = founders('n1', 'n2', 'n3');
 
 let nextIncarnation = 1;
 
-/** A node without a place, of the founders n1, n2, n3, with changes. */
+/** Returns the identity of a node that has not joined the founders n1, n2 and n3, with changes. */
 export function nodeIdentity(nodeId: string, changed: Partial<NodeIdentity> = {}): NodeIdentity {
   return {
     nodeId: nodeId as NodeId,

@@ -25,12 +25,12 @@ export function heartbeatOf(
 }
 
 interface NodeChange {
-  /** Which process life heartbeats, from 1; 0: the node has never been heard. */
+  /** The incarnation that sends heartbeats, from 1, or 0 if the node has never sent one. */
   readonly incarnation?: number;
   readonly heardMsAgo?: number;
   readonly cameMsAgo?: number;
   readonly report?: Partial<DataReport & Pick<Heartbeat, 'zone'>>;
-  /** Whether the leader counts a lease of its first life that is still running. */
+  /** Whether the leader counts an unexpired lease of its first incarnation. */
   readonly leased?: boolean;
 }
 
@@ -39,7 +39,7 @@ export function planMapChange(...asked: Parameters<typeof planMapChanges>): MapC
   return planMapChanges(...asked)[0];
 }
 
-/** By number of node, what is different there. All epochs are old; the leader has led for long. */
+/** Takes the deviations by node number. All epochs are old, and the leader has led for a long time. */
 export function observe(
   map: ClusterMap,
   count: number,

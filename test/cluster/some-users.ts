@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { ROLES, type PasswordHash, type User, type UserCommand, type Users } from '../../src/cluster/users/users.js';
 
-/** Not of any password. */
+/** A hash that matches no password. */
 export function somePassword(fill = 7): PasswordHash {
   return { salt: new Uint8Array(16).fill(fill), cost: 14, hash: new Uint8Array(32).fill(fill) };
 }

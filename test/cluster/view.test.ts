@@ -39,7 +39,7 @@ test('views are the same when they say the same, in whatever lists', () => {
   expect(sameView(VIEW, { ...VIEW, voters: [1, 2, 3], missing: ['n2', 'n3'] })).toBe(true);
 });
 
-/** Of every field, another value. */
+/** A different value for every field. */
 const OTHERS: Required<ClusterView> = {
   keyEvents: 'AK',
   persist: 'off',

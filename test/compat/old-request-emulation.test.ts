@@ -33,7 +33,10 @@ function decide(store: MapStore, request: KvRequest): KvReply {
   return isWrite(request) ? store.apply(request) : store.read(request, store.timeMs);
 }
 
-/** As a node of release 0.1.0: it has never heard of the new ones. @param pause before each request */
+/**
+ * Behaves like a node of release 0.1.0, which does not know the new requests.
+ * @param pause Runs before each request.
+ */
 function askOf(store: MapStore, pause: () => Promise<unknown> = () => Promise.resolve()): Ask {
   return async (request: KvRequest) => {
     expect(isOfVersion2(request)).toBe(false);
@@ -56,12 +59,12 @@ function textIn(store: MapStore): string {
 const run = (ask: Ask, request: KvRequest): Promise<KvAnswer> =>
   isOfVersion2(request) ? emulateWithOldRequests(ask, request, () => NOW_MS) : ask(request);
 
-/** Versions may differ: several writes take the place of one. */
+/** Versions may differ, because several writes replace one. */
 function oldValue(reply: KvReply): unknown {
   return 'version' in reply ? { ...reply, version: reply.version > 0 } : reply;
 }
 
-/** None about hashes, which such a cluster refuses. */
+/** Hash requests are excluded, since such a cluster refuses them. */
 const someOldRequest = someKeyRequest.filter((request) => !isAboutHash(request));
 
 test('each is answered, and changes the store, as the new one', async () => {

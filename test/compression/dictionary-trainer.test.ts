@@ -5,7 +5,7 @@ import { tryDictionary } from '../../src/compression/dictionary-trial.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const text = (value: Uint8Array): string => new TextDecoder('latin1').decode(value);
-/** 32 letters and digits that nobody else has. */
+/** Returns a unique token of 32 letters and digits. */
 const tokenOf = (seed: string): string => createHash('md5').update(seed).digest('hex');
 
 const session = (user: number): string =>
@@ -13,7 +13,7 @@ const session = (user: number): string =>
     cookie: { originalMaxAge: 86_400_000, httpOnly: true, path: '/' },
     csrfSecret: tokenOf(`csrf ${user}`),
     passport: { user: { id: tokenOf(`id ${user}`), email: `${tokenOf(`mail ${user}`)}@example.org`, role: 'editor' } },
-    // Of a company with a few people.
+    // The values come from a small set of users.
     company: tokenOf(`company ${Math.floor(user / (MIN_VALUES - 1))}`),
     views: user % 7,
   });
@@ -54,7 +54,7 @@ describe('a dictionary', () => {
     expect(trial.share).toBeLessThan(0.7);
     expect(trial.presentShare).toBe(1);
     expect(tryDictionary({ ...job, present: trial.dictionary }).presentShare).toBeCloseTo(trial.share);
-    // Twenty users with one value are not twenty values.
+    // Twenty keys with the same value count as one value.
     const copies = Array.from({ length: 20 }, () => bytes(session(1)));
     expect(tryDictionary({ ...job, values: copies }).dictionary).toHaveLength(0);
   });

@@ -17,7 +17,7 @@ function valueOf(block: Uint8Array, length: number, dictionary: PreparedDictiona
   return value;
 }
 
-/** With repetitions of all lengths and distances. */
+/** Generates data with repetitions of all lengths and distances. */
 const someText = fc
   .array(fc.oneof(fc.string({ maxLength: 30 }), fc.constantFrom('a'.repeat(300), '{"id":1,"name":"', 'abab', '0')), {
     maxLength: 60,
@@ -36,7 +36,7 @@ describe('a block', () => {
   });
 
   test('of the format says what LZ4 says', () => {
-    // 8 literals, then 20 bytes from 4 back, then the last 5: made by hand from the description of the format.
+    // This block follows the format description: 8 literals, 20 bytes from 4 back, and the last 5.
     const block = Uint8Array.of(0x8f, ...bytes('abcdefgh'), 4, 0, 1, 0x50, ...bytes('12345'));
     expect(valueOf(block, 33, NO_DICTIONARY)).toEqual(bytes(`abcdefgh${'efgh'.repeat(5)}12345`));
     expect(blockOf(bytes('short'), NO_DICTIONARY)).toEqual(Uint8Array.of(0x50, ...bytes('short')));

@@ -96,7 +96,7 @@ interface FlatMessage {
 
 const withoutId = (type: Entry['type'], data: Uint8Array): Entry => ({ term: 0, index: 0, type, data });
 
-/** `node` is the one whose storage threads local messages are of. */
+/** `node` is the node whose storage threads the local messages belong to. */
 function flatten(message: AnyMessage, node: number): FlatMessage {
   switch (message.type) {
     case 'storage-append': {
@@ -118,7 +118,7 @@ function flatten(message: AnyMessage, node: number): FlatMessage {
   }
 }
 
-/** etcd puts the name of the wished-for leader in the place of the sender. */
+/** etcd prints the transferee as the sender. */
 function describeSender(message: PeerMessage): string {
   return String(message.type === 'transfer-leader' ? message.transferee : message.from);
 }

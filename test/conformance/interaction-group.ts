@@ -26,7 +26,7 @@ export class InteractionGroup {
   /** With level NONE nothing is printed but errors. */
   quiet = false;
 
-  /** What was printed since the last time. */
+  /** Returns the output since the last call. */
   takeOutput(): string {
     const { output } = this;
     this.output = '';
@@ -51,7 +51,7 @@ export class InteractionGroup {
     return node;
   }
 
-  /** Carries out the node's Ready, or hands it to its storage threads. */
+  /** Processes the node's Ready, or passes it to its storage threads. */
   handleReady(node: InteractionNode): void {
     const ready = node.raw.ready();
     this.print(describeReady(ready, node.id));
@@ -115,7 +115,7 @@ export class InteractionGroup {
     if (error) this.print(`${error}\n`);
   }
 
-  /** Lets each of the nodes do what it can; false when none could do anything. */
+  /** Runs each node until it is idle, and returns false if none had work. */
   stabilizeOnce(nodes: readonly InteractionNode[]): boolean {
     let busy = false;
     const eachWith = (
@@ -187,7 +187,7 @@ function isLocal(message: Queued): boolean {
   return isStorageResponse(message) || message.from === message.to;
 }
 
-/** Of all refusals etcd/raft reports two. */
+/** etcd/raft reports only two of the refusals. */
 function errorText(refusal: Refusal | undefined): string | undefined {
   switch (refusal) {
     case 'unknown-peer':

@@ -10,9 +10,9 @@ import type { StorageAppend, StorageApply } from '../../src/raft/messages.js';
 import { RawNode } from '../../src/raft/raw-node.js';
 import type { Entry, Snapshot } from '../../src/raft/types.js';
 
-/** Asked for a snapshot it gives the newest state of its node, as if one were taken after every entry. */
+/** Its snapshot is the newest state of its node, as if one were taken after every entry. */
 class SnapshottingStorage extends MemoryStorage {
-  /** One for every applied entry, and the one that the node began with. */
+  /** One snapshot per applied entry, and the node's initial one. */
   readonly history: [Snapshot, ...Snapshot[]];
 
   constructor(initial: Snapshot) {

@@ -42,14 +42,14 @@ function valuesOf(args: readonly Argument[], name: string): readonly string[] {
   return args.find((arg) => arg.name === name)?.values ?? [];
 }
 
-/** Votes are counted as 1 for no and 2 for yes there, and whatever is missing as 0. */
+/** The scripts encode a vote as 1 for no, 2 for yes and 0 for missing. */
 function mismatch(ids: readonly number[], words: readonly string[]): string {
   const voters = [...ids].sort((a, b) => a - b).map((id) => `${id}:{}`);
   const inputs = words.map((word) => ({ _: '0', n: '1', y: '2' })[word] ?? word);
   return `error: mismatched input (explicit or _) for voters map[${voters.join(' ')}]: [${inputs.join(' ')}]`;
 }
 
-/** Each id its word, in the order in which the ids are first named; `_` is none. */
+/** Assigns each id its value, in the order in which the ids first appear. `_` means none. */
 function assign(ids: readonly number[], words: readonly string[]): ReadonlyMap<number, string> {
   const pairs = ids.map((id, i) => [id, words[i] ?? '_'] as const);
   return new Map(pairs.filter(([, word]) => word !== '_'));

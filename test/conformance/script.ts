@@ -10,7 +10,7 @@ export interface Directive {
   readonly args: readonly Argument[];
   readonly input: readonly string[];
   readonly expected: string;
-  /** Of the directive, counted from 1. */
+  /** The line of the directive, counted from 1. */
   readonly line: number;
 }
 

@@ -52,7 +52,7 @@ const read = (path: string): string => readFileSync(new URL(`../../${path}`, imp
 const compose = (mode: string): Compose => parse(read(`deploy/compose.${mode}.yaml`), { merge: true }) as Compose;
 
 const dockerfile = read('deploy/Dockerfile');
-/** `ENV A=1 \ B=2`, of the last stage. */
+/** Returns the variables of the last stage, as in `ENV A=1 \ B=2`. */
 const imageEnvironment = Object.fromEntries(
   [...dockerfile.slice(dockerfile.lastIndexOf('\nFROM ')).matchAll(/\b(DCACHE_\w+)=(\S+)/g)].map(
     ([, name = '', value = '']) => [name, value] as const,
@@ -150,7 +150,7 @@ describe('the manifests for Kubernetes', () => {
         const field = valueFrom?.fieldRef.fieldPath === 'metadata.name' ? name : 'a';
         told[variable] = (value ?? field).replace(/\$\((\w+)\)/g, (_, other: string) => told[other] ?? '');
       }
-      delete told['DCACHE_CLUSTER_SECRET_FILE']; // is not here
+      delete told['DCACHE_CLUSTER_SECRET_FILE']; // not installed
       const config = await configOf(told);
       expect(config).toMatchObject({ nodeId: name, advertiseHost: `${name}.dcache-nodes`, ecc: { k: 3, m: 2 } });
       expect(config.founders.map(({ nodeId }) => nodeId)).toEqual(names);

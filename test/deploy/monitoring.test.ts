@@ -40,7 +40,7 @@ const labelsOf = new Map(
     return ['bucket', 'sum', 'count'].map((part) => [`${name}_${part}`, [...labels, 'le']] as const);
   }),
 );
-/** Of the scrape. */
+/** The labels that Prometheus adds to a scrape. */
 const EVERYWHERE = ['job', 'instance'];
 
 test.each([...rules.map(({ alert, expr }) => [alert, expr] as const), ...queries])(

@@ -15,7 +15,7 @@ function blockWith(page: string, part: string): string {
   return blocksOf(page).find(({ text }) => text.includes(part))?.text ?? expect.fail(`${page} lacks ${part}`);
 }
 
-/** Runs the recipe, and then takes systemd's place: it starts the installed unit with its variables and credentials. */
+/** Runs the recipe, and then starts the installed unit with its variables and credentials, as systemd would. */
 async function startService(machine: Machine, recipe: string): Promise<Child> {
   copyFileSync(join(ROOT, 'deploy/dcache.service'), join(machine.home, 'dcache.service'));
   writeFileSync(join(machine.home, 'systemctl'), '#!/bin/sh\necho "$@"\n', { mode: 0o755 });

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { NEEDS_LINUX } from '../support/requirements.js';
 
-/** Paths that were flushed, as they were called then. */
+/** The flushed paths, under their names at that time. */
 const flushed = vi.hoisted((): string[] => []);
 vi.mock('node:fs', async (original) => {
   const fs: { readonly fsyncSync: typeof fsyncSync; readonly readlinkSync: typeof readlinkSync } = await original();
@@ -18,7 +18,7 @@ vi.mock('node:fs', async (original) => {
   };
 });
 
-// Elsewhere there is no /proc to tell the path of what is flushed.
+// Other systems have no /proc that gives the path of a flushed file.
 test('each folder that has a new entry, from the log up to what was there before', NEEDS_LINUX, async () => {
   // Test files of one worker share their modules, and another may have loaded these two with the real node:fs.
   vi.resetModules();

@@ -1,4 +1,7 @@
-/** Runs the JavaScript settings of docs/guides/client-failover.md with each supported client version, and takes their master away. */
+/**
+ * Runs the JavaScript settings of docs/guides/client-failover.md with each supported client version, and makes their
+ * master fail.
+ */
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';

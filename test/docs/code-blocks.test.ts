@@ -27,7 +27,7 @@ interface Typed {
   readonly output: string | undefined;
 }
 
-/** Lines behind a `$` are typed, the others are what comes back. Without any `$`, all are typed. */
+/** Lines after a `$` are commands, and the others are their output. Without any `$`, all lines are commands. */
 function commandsIn(text: string): Typed[] {
   const lines = text.trimEnd().split('\n');
   if (!text.startsWith('$ ')) return lines.map((command) => ({ command, output: undefined }));
@@ -98,7 +98,7 @@ async function typeCommands(commands: readonly Typed[]): Promise<void> {
 }
 
 async function runProgram(name: string): Promise<void> {
-  // Programs like these go on until somebody ends them: they have a connection.
+  // Such programs keep a connection open, so they run until they are stopped.
   const code = `await import('./${name}'); process.exit();`;
   const child = new Child(name, ['--input-type=module', '--eval', code], { cwd: folder });
   expect(await child.ended, child.tail).toMatchObject({ exitCode: 0 });

@@ -39,7 +39,7 @@ describe.each([
 
 describe('a Galois field', () => {
   it('refuses a polynomial that is not primitive', () => {
-    // x^4 + x^3 + x^2 + x + 1 divides x^5 - 1, so the powers of 2 come round after five.
+    // x^4 + x^3 + x^2 + x + 1 divides x^5 - 1, so the powers of 2 repeat after five.
     expect(() => new GaloisField(4, 31)).toThrowError(/primitive/);
   });
 });

@@ -6,7 +6,7 @@ import { compileSchedules, type OutputMode, type Schedule } from '../../src/eras
 import { addUp, type XorProgram } from '../../src/erasure/xor-program.js';
 import { at } from './shards.js';
 
-/** Runs a schedule on symbols instead of bytes: every packet holds the set of the names that were added up in it. */
+/** Runs a schedule symbolically: every packet holds the set of the names that were XORed into it. */
 function runOnSymbols(schedule: Schedule, width: number, mode: OutputMode, inputShards: number): string[][][] {
   const isInput = (block: number) => block < inputShards;
   const blocks = Array.from({ length: schedule.shardBlocks }, (_, block) =>

@@ -34,7 +34,7 @@ export function at<T>(list: readonly T[], index: number): T {
   return element;
 }
 
-/** A parity shard at hand that has everything folded in. */
+/** Returns an available parity shard with all segments folded in. */
 export function complete(k: number, index: number, bytes: Uint8Array) {
   return { index, contributions: firstPositions(k), bytes };
 }

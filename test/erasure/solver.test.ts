@@ -14,8 +14,9 @@ import { loopKernel } from '../../src/erasure/xor-kernel.js';
 import { at, emptyShards, randomShards } from './shards.js';
 
 /**
- * The plain second solver: one equation a bit of a parity shard, over all data bits, as BigInt rows with the value of the
- * bit at the lowest place. Gauss-Jordan; a data bit is determined when its unit vector is a row.
+ * A simple reference solver by Gauss-Jordan elimination. Each bit of a parity shard gives one equation over all data
+ * bits, as a BigInt row with the bit's value in the lowest position. A data bit is determined when its unit vector is a
+ * row.
  */
 function solvePlainly(code: ErasureCode, pattern: RebuildPattern, data: Uint8Array[], parity: Uint8Array[]) {
   const w = code.packetsPerShard;
@@ -60,7 +61,7 @@ function shardsOfBits(seed: number, count: number, width: number): Uint8Array[] 
   return randomShards(seed, count, 8).map((shard) => shard.map((byte, i) => (i < width ? byte & 1 : 0)));
 }
 
-/** Eight-byte shards whose packets all hold the bits of the one-byte packets, since shards come in eights. */
+/** Expands one-byte packets to eight-byte shards, since shard sizes are multiples of eight. */
 function widen(shard: Uint8Array, width: number): Uint8Array {
   const packetBytes = 8 / width;
   return Uint8Array.from({ length: 8 }, (_, i) => at([...shard], Math.floor(i / packetBytes)));
@@ -135,7 +136,7 @@ describe('the solver', () => {
         const others = complete.map((bytes, index) => ({ index, contributions: firstPositions(k), bytes }));
         const target = new Uint8Array(8);
         codec.rebuild({
-          // With another parity shard at hand, the first data shard is not needed.
+          // With another parity shard available, the first data shard is not needed.
           data: data.map((shard, d) => (m > 1 && d === 0 ? null : shard)),
           parities: others.filter(({ index }) => index !== lost),
           wanted: [{ shard: { type: 'parity', index: lost, contributions: at(wanted, lost) }, target }],
@@ -147,7 +148,7 @@ describe('the solver', () => {
   });
 
   it('solves one of many unknowns that a partly folded parity shard holds alone', () => {
-    // Nothing at hand but parity shard 1, into which only position 2 is folded: it is enough for position 2.
+    // Only parity shard 1 is available. It contains only position 2, so it suffices to rebuild that.
     const codec = new ErasureCodec(erasureCode(4, 2), loopKernel);
     const pattern = { known: 0, parities: [{ index: 1, contributions: 0b0100 }] };
     expect(codec.determines({ ...pattern, wanted: [{ type: 'data', position: 2 }] })).toBe(true);

@@ -21,14 +21,14 @@ Exit codes: 0 all passed, 1 a parser failed, 2 the arguments cannot be used.`;
 
 export interface Arguments {
   readonly targets: readonly Target[];
-  /** Undefined: one round. */
+  /** If it is undefined, one round is run. */
   readonly seconds: number | undefined;
   readonly seed: number;
   readonly runs: number;
   readonly help: boolean;
 }
 
-/** What was asked for, or why that cannot be. */
+/** Returns the options, or the reason why the arguments are invalid. */
 export function parseArguments(args: readonly string[]): Arguments | string {
   try {
     return parse(args);

@@ -10,7 +10,7 @@ const RUNS = 120;
 describe('corrupt input is decoded consistently, or refused with the documented error', () => {
   test.each(TARGETS)('$group: $name', async (target) => {
     const { read, refused } = await fuzz(target, SEED, RUNS);
-    // A run that only ever comes to one of the two shows nothing.
+    // A run must reach both outcomes to prove anything.
     expect(read).toBeGreaterThan(0);
     expect(refused).toBeGreaterThan(0);
   });

@@ -2,7 +2,10 @@
 import { EXIT_CODES, HELP, parseArguments, type Arguments } from './arguments.js';
 import { fuzz, type Tally } from './target.js';
 
-/** Rounds over all targets, a seed each, until the time is over. Returns what came of each target; throws at the first failure. */
+/**
+ * Runs rounds over all targets, each with its own seed, until the time is up. Returns the counts of each target, and
+ * throws at the first failure.
+ */
 async function rounds({ targets, seconds, seed, runs }: Arguments): Promise<ReadonlyMap<string, Tally>> {
   const tallies = new Map<string, Tally>(targets.map(({ name }) => [name, { read: 0, refused: 0 }]));
   const deadline = performance.now() + (seconds ?? 0) * 1_000;

@@ -14,17 +14,17 @@ export type Group = (typeof GROUPS)[number];
 export interface Target {
   readonly name: string;
   readonly group: Group;
-  /** Before anything else; may be called again. */
+  /** Runs before the first input, and may be called again. */
   readonly prepare?: () => Promise<void>;
   /** Well-formed input: texts as UTF-8. */
   readonly specimens: fc.Arbitrary<Uint8Array>;
-  /** Of the format, to be put anywhere. */
+  /** Tokens of the format, which may be inserted anywhere. */
   readonly words?: readonly string[];
-  /** Puts right the checksums of spoilt input in place, so that what lies behind them is reached as well. */
+  /** Repairs the checksums of mutated input in place, so that the code after the checks is reached too. */
   readonly reseal?: (input: Uint8Array) => void;
-  /** Parses, and throws unless what came out can be written and read again as the same. */
+  /** Parses the input, and throws unless the result round-trips. */
   readonly read: (input: Uint8Array) => void | Promise<void>;
-  /** Whether an error is how this parser refuses. */
+  /** Returns whether an error is this parser's documented rejection. */
   readonly isRefusal: (error: unknown) => boolean;
 }
 
@@ -33,11 +33,11 @@ export interface Tally {
   refused: number;
 }
 
-/** Of processor time for one input, whatever else the machine does. Inputs have 128 KiB at most. */
+/** The CPU time limit for one input, which is independent of the machine's load. Inputs have at most 128 KiB. */
 const MAX_CPU_MS = 3_000;
-/** Inputs that take long are not made shorter for ever. */
+/** This bounds the time spent on shrinking a slow input. */
 const MAX_SHRINK_MS = 120_000;
-/** Far above what any input may make a parser keep. */
+/** This is far more than any input may make a parser retain. */
 const MAX_KEPT_BYTES = 96 * 1024 * 1024;
 
 /**
@@ -59,7 +59,7 @@ export async function fuzz(target: Target, seed: number, runs: number): Promise<
   );
 }
 
-/** Mostly spoilt a little, now and then not at all, or nothing but noise. */
+/** Generates input that is mostly mutated slightly, and sometimes intact or random. */
 function someInput({ specimens, words = [], reseal }: Target): fc.Arbitrary<Uint8Array> {
   const encoder = new TextEncoder();
   const mutations = fc.array(someMutation(words.map((word) => encoder.encode(word))), { maxLength: 5, size: 'small' });

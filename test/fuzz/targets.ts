@@ -21,10 +21,10 @@ export const TARGETS: readonly Target[] = [
   ...REDIS_FILE_TARGETS,
 ];
 
-/** As it is typed: without spaces. */
+/** Returns the name for the command line, without spaces. */
 export const flagOf = ({ name }: Target): string => name.replaceAll(' ', '-');
 
-/** The targets of groups and names with commas between them, or what is wrong with the text. */
+/** Returns the targets for a comma-separated list of groups and names, or an error message. */
 export function chosen(only: string): readonly Target[] | string {
   const names = only.split(',');
   const isMeant = (target: Target): boolean => names.includes(target.group) || names.includes(flagOf(target));

@@ -34,7 +34,7 @@ const nodeIdentity = (raftId: number): NodeIdentity => ({
   m: 0,
 });
 
-/** Writes down what it hears; its disk takes no snapshots. */
+/** Records what it receives. Its disk refuses snapshots. */
 class Peer implements PeerHandler {
   readonly heard: PeerMessage[] = [];
   broken = 0;

@@ -10,7 +10,7 @@ const CODEC = { requestSerialize: asIs, requestDeserialize: asIs, responseSerial
 
 afterEach(() => vi.useRealTimers());
 
-/** A call that the server has taken and that the test answers. */
+/** Starts a call that the server has accepted and that the test answers. */
 async function callUnderWay(): Promise<{
   readonly server: Server;
   readonly client: Client;

@@ -25,7 +25,7 @@ test('a stream that is never answered keeps nothing of what has left', async () 
   const stream = client.makeClientStreamRequest(PATH, asIs, asIs, () => undefined);
   for (let n = 0; n < 100; n++) stream.write(Buffer.alloc(1_000));
   await all;
-  // Private in grpc-js; where a later version has moved it, this fails and wants another way to see it.
+  // The field is private in grpc-js. If a later version moves it, this test fails and must be adapted.
   const kept = ['internalChannel', 'retryBufferTracker', 'totalAllocated'].reduce<unknown>(
     (part, name) => Reflect.get(part as object, name),
     client.getChannel(),

@@ -7,7 +7,7 @@ import { bindGrpcServer, closeGrpcServer } from '../../src/grpc/server-connectio
 
 afterEach(() => vi.useRealTimers());
 
-/** Whether a server still has the connection of somebody from whom nothing came for `silentMs` of its time. */
+/** Returns whether a server keeps the connection of a client that has been silent for `silentMs` of its time. */
 async function keeps(side: 'clients' | 'nodes', silentMs: number): Promise<boolean> {
   const server = createGrpcServer(1024, side);
   const port = await bindGrpcServer(server, '127.0.0.1:0', '--listen');
@@ -21,10 +21,10 @@ async function keeps(side: 'clients' | 'nodes', silentMs: number): Promise<boole
   await once(proxy, 'listening');
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
   const session = connectHttp2(`http://127.0.0.1:${(proxy.address() as AddressInfo).port}`);
-  session.on('error', () => undefined); // it is cut off in one case
+  session.on('error', () => undefined); // one case resets it
   await once(session, 'remoteSettings');
 
-  pipes[0]?.pause(); // what the client says, its answers to pings as well, gets no further
+  pipes[0]?.pause(); // everything that the client sends is dropped, including its replies to pings
   await vi.advanceTimersByTimeAsync(silentMs);
   pipes[0]?.resume();
   const answered = await new Promise<boolean>((resolve) => {

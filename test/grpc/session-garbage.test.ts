@@ -82,7 +82,7 @@ test('ends that session with INVALID_ARGUMENT, and no other', async () => {
 
 test('a request of a kind that this version does not know is answered, and its neighbours too', async () => {
   const { stream, replies } = openSession();
-  const unknown = Buffer.from([0x0a, 5, 0x08, 9, 0xfa, 0x01, 0]); // id 9, and field 31 that nobody knows
+  const unknown = Buffer.from([0x0a, 5, 0x08, 9, 0xfa, 0x01, 0]); // id 9, and the unknown field 31
   stream.write(Buffer.concat([unknown, count(10)]));
   await waitFor('both are answered', () => replies.length === 2);
   expect(replies.find(({ id }) => id === 9)?.reply).toMatchObject({
@@ -105,7 +105,7 @@ describe('a large value', () => {
 
   test('that is sent before it is granted, or is longer than announced, ends its session and is not stored', async () => {
     const early = openSession();
-    // The first two take all the memory that there is for input.
+    // The first two use all the input memory.
     early.stream.write(
       Buffer.concat([
         announce(1, LIMITS.workingMemoryBytes / 2),

@@ -171,7 +171,7 @@ describe('when a session breaks', () => {
     await broken;
     server = new ClientServer(cache.service, NO_ADMIN, NULL_LOGGER);
     await server.listen(`127.0.0.1:${port}`);
-    // The old connection may be noticed to be gone only by the first request on it.
+    // Only the first request on the old connection may notice that it is closed.
     const reply = failureOf(ask(GET)).then((answer) => (answer instanceof DcacheError ? ask(GET) : answer));
     await arrive(2);
     cache.asked[1]?.resolve(MISS);

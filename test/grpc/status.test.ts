@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { fromGrpcError, lostChange, toGrpcStatus } from '../../src/grpc/status.js';
 import { DcacheError, ERROR_CODES, ERRORS } from '../../src/base/errors.js';
 
-/** What grpc-js makes of a status that arrives. */
+/** Builds the error that grpc-js reports for a received status. */
 function arrived({ code, details, metadata }: Pick<ServiceError, 'code' | 'details' | 'metadata'>): ServiceError {
   return Object.assign(new Error(details), { code, details, metadata });
 }

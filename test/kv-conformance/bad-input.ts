@@ -4,11 +4,11 @@ import { DcacheClient, jsonCodec, type DcacheError, type Key } from '../../src/i
 import { LIMITS } from '../../src/base/limits.js';
 import { collect, failure, freshKey, type KvContext } from './context.js';
 
-/** What a caller without a type checker may pass. */
+/** Casts a value that a caller without type checking might pass. */
 const untyped = <T>(value: unknown): T => value as T;
 
 export function badInput({ library: client, bytes, endpoints }: KvContext): void {
-  /** `work` is refused as `expected`, and the key it is given is as it was. */
+  /** Checks that `work` is refused as `expected`, and that its key is unchanged. */
   async function refuses(work: (key: string) => Promise<unknown>, expected: Partial<DcacheError>): Promise<void> {
     const key = freshKey('refused');
     const { version } = await client().set(key, '7', { ttlMs: 600_000 });

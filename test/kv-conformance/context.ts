@@ -14,12 +14,12 @@ import { RedisKvClient } from './redis-kv-client.js';
 /** A running cluster, whatever its mode and size. */
 export interface ClusterUnderTest {
   readonly nodes: readonly NodeAddresses[];
-  /** Kills one more node; resolves with those that are left, as soon as they serve without it. */
+  /** Kills one more node, and resolves with the remaining ones as soon as they serve without it. */
   loseNode(): Promise<readonly NodeAddresses[]>;
   stop(): Promise<void>;
 }
 
-/** How much is tried. */
+/** The sizes that the suite uses. */
 export interface Effort {
   /** Size of the largest value. */
   readonly largeValueBytes: number;
@@ -29,18 +29,21 @@ export interface Effort {
 
 /** Values up to the limit, and more keys than a node works on at a time. */
 export const ALL: Effort = { largeValueBytes: LIMITS.maxValueBytes, manyKeys: LIMITS.maxRequestsInFlight + 100 };
-/** The same paths with less on them: values of several pieces, and msets of several batches. */
+/** Smaller sizes that reach the same code paths: values of several pieces, and msets of several batches. */
 export const LESS: Effort = { largeValueBytes: 3 * LIMITS.largeValueBytes, manyKeys: 1_500 };
 
 export interface KvContext extends Effort {
   /** gRPC addresses of the nodes that are up. */
   readonly endpoints: () => readonly string[];
-  /** Strings. */
+  /** A client with the string codec. */
   readonly client: () => KvClient;
   readonly bytes: () => KvClient<Buffer>;
-  /** The same as `client`, for what only the client library can say. Throws for other protocols: protocols.ts leaves such tests out. */
+  /**
+   * Returns `client` for features that only the client library has. It throws for other protocols, for which
+   * protocols.ts skips such tests.
+   */
   readonly library: () => DcacheClient;
-  /** The same, for what only Redis' clients can say. */
+  /** Returns `client` for features that only Redis clients have. */
   readonly redis: () => RedisKvClient<string>;
   /** New clients, one for each node that is up, that know this node only. */
   readonly strangers: () => readonly KvClient[];

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { DcacheClient } from '../../src/index.js';
 import { failure, freshKey, type KvContext } from './context.js';
 
-/** So many that a hash is cut into buckets. */
+/** This many fields split a hash into buckets. */
 const MANY = 2_000;
 
 export function fieldsOfMany(value = 'value'): Record<string, string> {

@@ -20,7 +20,7 @@ export interface KvClient<V = string> {
   exists(key: Key): Promise<boolean>;
   /** Undefined for a missing key. */
   inspect(key: Key): Promise<{ readonly valueBytes: number; readonly ttlMs: number | null } | undefined>;
-  /** Null: for ever, undefined: there is no such key. */
+  /** Returns null for a key without a TTL, and undefined for a missing key. */
   ttl(key: Key): Promise<number | null | undefined>;
   expire(key: Key, ttlMs: number, options?: Pick<ExpireOptions, 'onlyIf'>): Promise<boolean>;
   expireAt(key: Key, time: Date | number): Promise<boolean>;

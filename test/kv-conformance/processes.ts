@@ -5,8 +5,8 @@ import { ProcessCluster, type ClusterShape, type NodeFlags } from '../support/pr
 import type { ClusterUnderTest } from './context.js';
 
 /**
- * The suite is about answers, not about how soon a failure is noticed: with nodes down, one more that a busy machine keeps from running
- * for half a second would be one too many.
+ * The suite tests replies, not failure detection. With nodes down, a busy machine that stalls another one for half a
+ * second would exceed the fault tolerance.
  */
 export const UNHURRIED: Readonly<Record<Mode, NodeFlags>> = {
   raft: { 'election-ticks': '20' },
@@ -24,7 +24,7 @@ export async function startProcesses(shape: ClusterShape): Promise<ClusterUnderT
   return {
     nodes: [...cluster.plans.values()],
     loseNode: async () => {
-      // Who leads Raft goes first: of all nodes the one whose death sets off the most.
+      // The Raft leader is killed first, because its failure triggers the most work.
       const lost = await cluster.leader(...alive);
       alive.splice(alive.indexOf(lost), 1);
       await cluster.node(lost).kill();
@@ -39,7 +39,7 @@ export async function startProcesses(shape: ClusterShape): Promise<ClusterUnderT
   };
 }
 
-/** Whoever is alive serves, and whoever is not leads nothing. */
+/** Waits until every live node serves, and no dead node leads a partition. */
 function servesWith({ nodes, map }: ClusterReport, alive: readonly string[]): boolean {
   const positions = (map?.groups ?? []).flatMap((group) => group.positions);
   return (

@@ -14,9 +14,9 @@ export interface NodeAddresses {
 
 export interface Protocol {
   readonly name: string;
-  /** Whether its clients turn to other nodes by themselves when theirs is gone. */
+  /** Whether its clients fail over to other nodes by themselves. */
   readonly knowsAllNodes: boolean;
-  /** Names of tests, and of groups of them, that it is not held to, each with the reason. */
+  /** The names of the tests and groups that it skips, each with the reason. */
   readonly leftOut: Readonly<Record<string, string>>;
   connect<V>(nodes: readonly NodeAddresses[], codec: Codec<V>): KvClient<V>;
 }
@@ -75,7 +75,7 @@ export const REDIS_CLUSTER: Protocol = {
   leftOut: NOT_IN_REDIS,
   connect: (nodes, codec) => {
     const places = nodes.map(({ redisCluster }) => placeOf(redisCluster));
-    // As patient as a busy machine needs it.
+    // The timeout allows for a busy machine.
     return new RedisKvClient(new Cluster(places, { redisOptions: EXACT, slotsRefreshTimeout: 10_000 }), codec);
   },
 };

@@ -17,7 +17,7 @@ import { LIMITS } from '../../src/base/limits.js';
 import { errorOfReply } from '../support/redis-errors.js';
 import type { KvClient } from './kv-client.js';
 
-/** A node tries for five seconds itself. */
+/** The node itself retries for five seconds. */
 const MAX_WAIT_MS = 30_000;
 
 const CONDITIONS = { none: 'NX', some: 'XX', longer: 'GT', shorter: 'LT' } as const;
@@ -29,11 +29,11 @@ export class RedisKvClient<V> implements KvClient<V> {
   private readonly redis: Redis | Cluster;
   private readonly codec: Codec<V>;
 
-  /** @param redis takes integers as text: they have 64 bits */
+  /** @param redis Must return integers as text, since they have 64 bits. */
   constructor(redis: Redis | Cluster, codec: Codec<V>) {
     this.redis = redis;
     this.codec = codec;
-    redis.on('error', () => undefined); // requests fail by themselves
+    redis.on('error', () => undefined); // The requests report their own failures.
   }
 
   async get(key: Key): Promise<V | undefined> {
@@ -53,7 +53,7 @@ export class RedisKvClient<V> implements KvClient<V> {
       ...(xx === true ? ['XX'] : []),
       ...(getOld === true ? ['GET'] : []),
     ]);
-    // With GET the reply is the value before, and the condition says what that means.
+    // With GET the reply is the previous value, and the condition determines its meaning.
     if (getOld !== true) return { applied: reply !== null, old: undefined };
     const applied = nx === true ? reply === null : xx !== true || reply !== null;
     return { applied, old: this.decode(reply) };
@@ -131,7 +131,7 @@ export class RedisKvClient<V> implements KvClient<V> {
     else await this.ask('MSET', ...entries.flatMap(([key, value]) => [encodeKey(key), this.codec.encode(value)]));
   }
 
-  /** DEL counts; which ones there were is asked before. */
+  /** DEL returns only a count, so the keys are checked for existence first. */
   async mdel(keys: readonly Key[]): Promise<boolean[]> {
     const found = await Promise.all(keys.map((key) => this.exists(key)));
     const deleted = await this.askNumber('DEL', ...keys.map(encodeKey));
@@ -163,7 +163,7 @@ export class RedisKvClient<V> implements KvClient<V> {
     return sizes.reduce((sum, size) => sum + Number(size), 0);
   }
 
-  /** How many are new. */
+  /** Returns the number of new fields. */
   setFields(key: Key, fields: Readonly<Record<string, string>>): Promise<number> {
     return this.askNumber('HSET', encodeKey(key), ...Object.entries(fields).flat());
   }
@@ -178,7 +178,7 @@ export class RedisKvClient<V> implements KvClient<V> {
     return Object.fromEntries(items.flatMap((name, i) => (i % 2 === 0 ? [[name, items[i + 1] ?? '']] : [])));
   }
 
-  /** How many there were. */
+  /** Returns the number of deleted fields. */
   deleteFields(key: Key, names: readonly string[]): Promise<number> {
     return this.askNumber('HDEL', encodeKey(key), ...names);
   }
@@ -196,7 +196,7 @@ export class RedisKvClient<V> implements KvClient<V> {
     return Promise.resolve();
   }
 
-  /** Each tells of its own keys only where clients know that there are several. */
+  /** Returns the nodes to scan. A node reports only its own keys to cluster clients. */
   private get primaries(): Redis[] {
     return this.redis instanceof Cluster ? this.redis.nodes('master') : [this.redis];
   }
@@ -225,7 +225,7 @@ export class RedisKvClient<V> implements KvClient<V> {
     return Number(await this.ask<string>(command, ...args));
   }
 
-  /** Asks again where nothing was done, as the client library does. */
+  /** Retries a request that had no effect, as the client library does. */
   private async ask<Reply>(command: string, ...args: (Word | Word[])[]): Promise<Reply> {
     const deadlineMs = performance.now() + MAX_WAIT_MS;
     for (;;) {

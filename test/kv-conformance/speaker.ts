@@ -25,7 +25,7 @@ export class Speaker {
     return this.connected.bytes;
   }
 
-  /** Where a client knows one node only, the two know different ones. */
+  /** If a client knows only one node, the two clients use different nodes. */
   connect(nodes: readonly NodeAddresses[]): void {
     const { protocol } = this;
     this.nodes = nodes;
@@ -35,7 +35,7 @@ export class Speaker {
     };
   }
 
-  /** @param nodes those that are left; clients that know all nodes have to find that out */
+  /** @param nodes The remaining nodes. Clients that know all nodes have to discover the failure themselves. */
   async goOnWith(nodes: readonly NodeAddresses[]): Promise<void> {
     this.nodes = nodes;
     await this.closeStrangers();
@@ -69,7 +69,7 @@ export class Speaker {
     return this.protocol.leftOut[name] !== undefined;
   }
 
-  /** For the tests of the group in which it is called. */
+  /** Registers the hooks for the enclosing group of tests. */
   skipWhatIsLeftOut(): void {
     beforeEach(({ task, skip }) => skip(this.leavesOut(task.name), this.protocol.leftOut[task.name]));
   }

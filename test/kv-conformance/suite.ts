@@ -21,9 +21,12 @@ import { wire } from './wire.js';
 export interface Conformance {
   /** How many nodes are lost, one after the other. */
   readonly losses?: number;
-  /** All if left out. */
+  /** The default is all protocols. */
   readonly protocols?: readonly Protocol[];
-  /** Those that are tried up to the limits and beyond, in health; the others, and with nodes down all of them, have LESS on them. */
+  /**
+   * The protocols that are tested up to and beyond the limits on a healthy cluster. The others, and all of them with
+   * nodes down, use the sizes of LESS.
+   */
   readonly upToLimits?: readonly Protocol[];
 }
 
@@ -60,7 +63,7 @@ export function describeKv(
             describe('values that are being computed', () => valuesInTheMaking(context));
           }
           if (!isUpToLimits) return;
-          // What is refused is refused before it matters who is up.
+          // Invalid requests are refused before availability matters.
           if (!nodeIdentity.leavesOut('bad input')) describe('bad input', () => badInput(context));
           if (!nodeIdentity.leavesOut('on the wire')) describe('on the wire', () => wire(context));
         });
@@ -74,7 +77,7 @@ export function describeKv(
           const left = (await cluster?.loseNode()) ?? [];
           for (const nodeIdentity of speakers) await nodeIdentity.goOnWith(left);
         });
-        // For all of them first: the requests flush.
+        // This runs for all of them first, because the requests flush.
         for (const [nodeIdentity, values] of before) {
           describe(`what was there before, over ${nodeIdentity.name}`, () => {
             nodeIdentity.skipWhatIsLeftOut();

@@ -5,7 +5,7 @@ import { freshKey, type KvContext } from './context.js';
 import type { KvClient } from './kv-client.js';
 
 export function valuesInTheMaking({ client, library, strangers }: KvContext): void {
-  /** Each by another node. */
+  /** Returns clients of different nodes. */
   const stranger = (number: number): KvClient => {
     const all = strangers();
     const one = all[number % all.length];
@@ -13,7 +13,10 @@ export function valuesInTheMaking({ client, library, strangers }: KvContext): vo
     return one;
   };
 
-  /** What getOrSet gives, and what the cache has then, when `meanwhile` happens between the miss and the end of the computation. */
+  /**
+   * Runs `meanwhile` between the miss and the end of the computation, and returns the result of getOrSet and the cached
+   * value.
+   */
   async function computed(key: string, value: string, meanwhile: () => Promise<unknown>): Promise<unknown[]> {
     const given = await library().getOrSet(key, async () => {
       await meanwhile();
@@ -32,7 +35,7 @@ export function valuesInTheMaking({ client, library, strangers }: KvContext): vo
       const key = freshKey();
       const given = await computed(key, 'old', () => write(stranger(number), key));
       expect(given).toEqual(['old', undefined]);
-      // From then on it is computed and stored as any other.
+      // From then on it is computed and stored like any other value.
       expect(await computed(key, 'newer', () => Promise.resolve())).toEqual(['newer', 'newer']);
     }
   });

@@ -13,7 +13,7 @@ const KEYS = 400;
 const VALUE_BYTES = 600;
 const LARGE_BYTES = 2 * LIMITS.largeValueBytes + 1;
 
-/** Keys and values that are set in one state of a cluster, for the tests of the next. */
+/** Holds keys that are set in one state of a cluster, for the tests of the next state. */
 export class WhatWasThere {
   readonly prefix = freshKey('before');
   readonly entries: [string, string][] = Array.from({ length: KEYS }, (_, i) => [
@@ -25,7 +25,7 @@ export class WhatWasThere {
   readonly hash = `${this.prefix} hash`;
   readonly large = `${this.prefix} large`;
   readonly largeValue = Buffer.alloc(LARGE_BYTES, randomBytes(997));
-  /** Over gRPC only, as `mset` of the client library gives them. */
+  /** Binary keys, which only the client library's `mset` writes. */
   versions: unknown;
 
   async set(text: KvClient, bytes: KvClient<Buffer>): Promise<void> {
@@ -76,7 +76,7 @@ export function whatWasThere({ client, bytes, library, redis }: KvContext, befor
     expect(changed).toMatchObject({ applied: true, old: values[0] });
     expect(changed.version).toBeGreaterThan(versionOfA);
     await library().set(a, values[0] ?? '');
-    // Not that of another key: versions are counted for each partition, so two keys may have the same one.
+    // Versions are counted per partition, so another key may have the same one.
     expect(await library().delete(b, { ifVersion: versionOfB + 1 })).toBe(false);
     expect(await library().delete(b, { ifVersion: versionOfB })).toBe(true);
     await library().set(b, values[1] ?? '');

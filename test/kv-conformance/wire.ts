@@ -17,7 +17,7 @@ type Methods = typeof METHODS;
 type Method = Exclude<keyof typeof KvDefinition.methods, 'session'>;
 type RequestOf<M extends Method> = Parameters<Methods[M]['requestSerialize']>[0];
 
-/** Of gRPC's own clients, which do not ask a node for signs of life unless told to. */
+/** A plain gRPC client, which sends no keepalive pings by default. */
 const LONG_MESSAGES = {
   'grpc.max_send_message_length': 2 * LIMITS.maxClientMessageBytes,
   'grpc.use_local_subchannel_pool': 1,
@@ -30,7 +30,7 @@ export function wire({ client, endpoints, largeValueBytes }: KvContext): void {
 
   afterAll(() => channel?.close());
 
-  /** Sends bytes as they are. Resolves with the reply's bytes. */
+  /** Sends raw bytes, and resolves with the bytes of the reply. */
   function send(path: string, message: Buffer): Promise<Buffer> {
     channel ??= new Client(endpoints()[0] ?? '', credentials.createInsecure(), LONG_MESSAGES);
     return new Promise((resolve, reject) => {

@@ -4,7 +4,7 @@ import { MetricsRecorder } from '../../src/metrics/recorder.js';
 import { METRICS, METRIC_NAMES } from '../../src/base/metrics.js';
 
 const linesOf = (recorder: MetricsRecorder): string[] => renderRecorded(recorder).split('\n');
-/** Of counters that nobody has counted with. */
+/** The names of the counters that were never incremented. */
 const UNUSED = linesOf(new MetricsRecorder());
 const samples = (recorder: MetricsRecorder): string[] =>
   linesOf(recorder).filter((line) => !UNUSED.includes(line) && !line.startsWith('#'));
@@ -94,7 +94,7 @@ test('CPU time counts from the start of the process, not from the first scrape',
   const { user, system } = process.cpuUsage();
   const { body } = await expose(new MetricsRecorder());
   const told = Number(/^process_cpu_seconds_total (\S+)$/m.exec(body)?.[1]);
-  // A little passes while the two begin to count.
+  // Some time passes while the two start counting.
   expect(told).toBeGreaterThan((0.5 * (user + system)) / 1e6);
 });
 

@@ -80,7 +80,7 @@ export type Arguments =
   | { readonly type: 'judge'; readonly file: string }
   | { readonly type: 'help' };
 
-/** What was asked for, or why that cannot be. */
+/** Returns the options, or the reason why the arguments are invalid. */
 export function parseArguments(args: readonly string[]): Arguments | string {
   try {
     return args.includes('--programs') ? parseSoak(args) : parse(args);

@@ -6,25 +6,28 @@
  */
 
 export interface Charge {
-  /** That may be away because of it: one node, or the two ends of a link, of which one may be. None: one node, nobody knows which. */
+  /**
+   * The nodes that the fault may take away: one node, or either end of a link. An empty list stands for one unknown
+   * node.
+   */
   readonly nodes: readonly string[];
   /** Undefined while the fault lasts. */
   mendedAtMs: number | undefined;
 }
 
-/** A removal that was decided just before a fault was over is applied a moment after. */
+/** A removal that was decided just before a fault ended is applied shortly afterwards. */
 const SETTLE_MS = 2_500;
 
 export class Budget {
   private readonly tolerated: number;
   private readonly charges = new Set<Charge>();
 
-  /** @param tolerated nodes that may be away at once, at least 1 */
+  /** @param tolerated The number of nodes that may be down at once, at least 1. */
   constructor(tolerated: number) {
     this.tolerated = tolerated;
   }
 
-  /** Nodes that may be away, or on their way back. */
+  /** Returns the nodes that may be down or resyncing. */
   get suffering(): string[] {
     return [...new Set([...this.charges].flatMap(({ nodes }) => nodes))];
   }
@@ -33,12 +36,15 @@ export class Budget {
     return this.charges.size === 0;
   }
 
-  /** Nodes that a fault has to do with which is not over. */
+  /** Returns the nodes that an active fault affects. */
   get afflicted(): Set<string> {
     return new Set([...this.charges].flatMap(({ nodes, mendedAtMs }) => (mendedAtMs === undefined ? nodes : [])));
   }
 
-  /** Begins a fault unless it would be too much. @returns what to hand to `mended` when it is over; undefined: too much now. */
+  /**
+   * Charges a fault if the budget allows it.
+   * @returns The value to pass to `mended` when the fault ends, or undefined if it would exceed the budget.
+   */
   take(nodes: readonly string[]): Charge | undefined {
     const charge: Charge = { nodes, mendedAtMs: undefined };
     if (awayAtMost([...this.charges, charge]) > this.tolerated) return undefined;
@@ -46,7 +52,7 @@ export class Budget {
     return charge;
   }
 
-  /** All nodes at once, which no cluster tolerates; only while it `isClear`. */
+  /** Charges all nodes at once, which no cluster tolerates. It requires `isClear`. */
   takeAll(nodes: readonly string[]): readonly Charge[] {
     const charges = nodes.map((node): Charge => ({ nodes: [node], mendedAtMs: undefined }));
     for (const charge of charges) this.charges.add(charge);
@@ -58,9 +64,9 @@ export class Budget {
   }
 
   /**
-   * What was seen of the nodes.
-   * @param away those that are not in their places, be it for another reason than a fault: a machine that is too busy, for one
-   * @param askedAtMs when whoever says so was asked
+   * Records an observation of the nodes.
+   * @param away The nodes that are not in sync, for any reason, such as a busy machine.
+   * @param askedAtMs The time at which the status was requested.
    */
   observe(away: readonly string[], askedAtMs: number): void {
     const known = this.suffering;
@@ -68,7 +74,7 @@ export class Budget {
     if (away.length > 0) return;
     const isOver = ({ mendedAtMs }: Charge): boolean => mendedAtMs !== undefined && mendedAtMs + SETTLE_MS <= askedAtMs;
     const last = [...this.charges].filter((charge) => !isOver(charge));
-    // Which end of a link is away is nobody's guess: while a fault lasts, what else its nodes have gone through stays counted.
+    // Either end of a failed link may be removed, so the earlier faults of both nodes count for as long as it lasts.
     const stillConcerned = new Set(last.flatMap(({ nodes }) => nodes));
     for (const charge of this.charges) {
       if (isOver(charge) && !charge.nodes.some((node) => stillConcerned.has(node))) this.charges.delete(charge);
@@ -77,8 +83,8 @@ export class Budget {
 }
 
 /**
- * Each node that is charged for itself, and one for each link. A link of a node that is down counts too: it may have cost the other
- * end its place before.
+ * Counts each charged node, and one node for each link. A link of a node that is down counts too, because it may have
+ * caused the removal of the other end.
  */
 function awayAtMost(charges: readonly Charge[]): number {
   const ofOne = charges.filter(({ nodes }) => nodes.length === 1);

@@ -41,7 +41,7 @@ export class ChannelClients {
         const client = new Redis(`redis://${address}`, { retryStrategy: () => null, enableReadyCheck: false });
         own.push(client);
         this.open.add(client);
-        return client.on('error', () => undefined); // what was asked fails as well
+        return client.on('error', () => undefined); // the pending request fails too
       });
       for (const client of own) {
         client.disconnect();
@@ -51,7 +51,7 @@ export class ChannelClients {
     }
   }
 
-  /** Until something fails: a write of unknown outcome might still set the key back. */
+  /** Publishes until something fails, since a write with an unknown outcome might later reset the key. */
   private async publish(node: string, client: Redis): Promise<void> {
     const key = `${this.prefix}${++this.publishers}`;
     const send = async (number: number, ask: (text: string) => Promise<readonly unknown[]>): Promise<Published> => {
@@ -102,7 +102,10 @@ export class ChannelClients {
   }
 }
 
-/** Undefined if it is refused or its connection ends, as faults bring it about: the history then has no answer. */
+/**
+ * Returns undefined if the request is refused or its connection closes. Faults cause both, and the history then has no
+ * reply.
+ */
 function answerOf<Answer>(asked: Promise<Answer>): Promise<Answer | undefined> {
   return asked.catch(() => undefined);
 }

@@ -9,10 +9,10 @@ import { soak } from './programs/soak.js';
 import { describeFailure, describeReport } from './report.js';
 import { runNemesis } from './run.js';
 
-/** Of `runChecker`, which has an exit code of its own for it. */
+/** The verdict of `runChecker` that has its own exit code. */
 const CHECKER_UNDECIDED = 3;
 
-/** The command. Returns its exit code; throws only for a defect of the program itself. */
+/** Runs the command and returns its exit code. It throws only for a bug in this program. */
 export async function nemesis(args: readonly string[], out: (line: string) => void): Promise<number> {
   const parsed = parseArguments(args);
   if (typeof parsed === 'string') {

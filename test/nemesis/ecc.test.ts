@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { NEEDS_LINUX } from '../support/requirements.js';
 import { expectToPass, faultsIn, LIVE_TIMEOUT_MS } from './live-run.js';
 
-// Skipped elsewhere: processes are stopped and links cut by means of Linux (/proc, network namespaces).
+// The test needs Linux (/proc, network namespaces) to pause processes and cut links.
 test(
   'five nodes in ecc mode: what clients saw is linearizable, whatever a seed does to processes and links',
   { ...NEEDS_LINUX, timeout: LIVE_TIMEOUT_MS },

@@ -34,7 +34,7 @@ export const FAULT_NAMES: Readonly<Record<FaultKind, string>> = {
   reset: 'connections of a link broken',
 };
 
-/** `ms` is how long it lasts: down, paused, cut. */
+/** `ms` is the duration of the fault. */
 export type Fault =
   | { readonly kind: 'kill' | 'stop' | 'pause'; readonly node: string; readonly ms: number }
   | { readonly kind: 'isolate'; readonly node: string; readonly ms: number }
@@ -50,7 +50,7 @@ export type Fault =
       readonly latencyMs: number;
       readonly bytesPerMs: number;
     }
-  /** Of so many chunks one is lost, and comes with all behind it when it has been sent again. */
+  /** One of this many chunks is lost, and delays all later ones until it is retransmitted. */
   | {
       readonly kind: 'lossy';
       readonly link: Link;
@@ -62,7 +62,7 @@ export type Fault =
 
 export type Link = readonly [from: string, to: string];
 
-/** How often each kind is drawn, beside the others that a round has. */
+/** The relative frequency of each kind among those of a round. */
 const WEIGHTS: Readonly<Record<FaultKind, number>> = {
   kill: 8,
   stop: 4,
@@ -81,7 +81,7 @@ const WEIGHTS: Readonly<Record<FaultKind, number>> = {
 export interface Victims {
   /** At least two. */
   readonly nodes: readonly string[];
-  /** Of them, those that suffer already or have not recovered: hitting them again costs no more. */
+  /** The nodes that are already faulty or recovering, so that another fault on them costs no budget. */
   readonly suffering: readonly string[];
 }
 
@@ -103,7 +103,7 @@ export function drawFault(prng: Prng, kinds: readonly FaultKind[], { nodes, suff
     case 'stop':
       return { kind, node: first, ms: prng.pick([0, 500, 3_000]) };
     case 'pause':
-      // Shorter than a lease, about as long, long enough to be given up.
+      // The durations are shorter than a lease, about as long, and long enough for a node to be removed.
       return { kind, node: first, ms: prng.pick([100, 400, 700, 1_200, 3_000, 6_000]) };
     case 'rolling-restart':
       return { kind };

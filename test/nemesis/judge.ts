@@ -8,7 +8,7 @@ import { Finding } from './verdict.js';
 const MAX_SHOWN_KEYS = 3;
 
 export interface Judgement {
-  /** Keys whose search was given up: too many outcomes are unknown. */
+  /** The keys whose search was abandoned because too many outcomes are unknown. */
   readonly undecided: number;
 }
 

@@ -12,7 +12,7 @@ interface Kept {
   readonly version: number;
 }
 
-/** What a long run holds on to at most; older ones are deleted. */
+/** The maximum number of values that a long run keeps. Older ones are deleted. */
 const MAX_KEPT = 20_000;
 const MAX_KEPT_BYTES = 48 * 1024 * 1024;
 const WIDTH = 64;
@@ -22,14 +22,14 @@ export class KeptValues {
   /** In the order in which they were kept. */
   private readonly kept = new Map<string, Kept>();
   private bytes = 0;
-  /** Reads that have found what they had to. */
+  /** The number of reads that found the expected value. */
   reads = 0;
 
   get size(): number {
     return this.kept.size;
   }
 
-  /** Writes values that are there before the first fault, so that there is something to be recovered. */
+  /** Writes values before the first fault, so that there is data to recover. */
   async fill(client: DcacheClient, count: number, bytes: number): Promise<void> {
     const keys = Array.from({ length: count }, (_, i) => `kept ${i}`);
     await inLanes(keys, async (key) => {
@@ -44,7 +44,7 @@ export class KeptValues {
     this.bytes += lengthOf(entry);
   }
 
-  /** Deletes the oldest ones beyond what is held on to. */
+  /** Deletes the oldest values beyond the maximum. */
   async forgetOldest(client: DcacheClient): Promise<void> {
     const forgotten: string[] = [];
     for (const [key, entry] of this.kept) {
@@ -56,7 +56,7 @@ export class KeptValues {
     await client.mdel(forgotten);
   }
 
-  /** Reads every one, or `sample` of them. Rejects with a Finding when one is not what it was, or cannot be read. */
+  /** Reads every value, or `sample` of them. Rejects with a Finding if one has changed or cannot be read. */
   async check(client: DcacheClient, sample = Infinity): Promise<void> {
     const step = Math.max(1, Math.ceil(this.kept.size / sample));
     const keys = [...this.kept.keys()].filter((_, i) => (i + this.reads) % step === 0);
@@ -92,7 +92,7 @@ function describe(entry: Kept | undefined): string {
   return `${entry.value} (version ${entry.version})`;
 }
 
-/** Carries out `work` for all items, some at a time; rejects with the first failure. */
+/** Runs `work` for all items with limited concurrency, and rejects with the first failure. */
 export async function inLanes<Item>(items: readonly Item[], work: (item: Item) => Promise<void>): Promise<void> {
   const rest = items.values();
   const lane = async (): Promise<void> => {

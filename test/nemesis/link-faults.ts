@@ -10,7 +10,7 @@ export type LinkFault = Extract<
   { readonly kind: 'cut' | 'cut-one-way' | 'isolate' | 'isolate-one-way' | 'slow' | 'lossy' }
 >;
 
-/** Fast enough not to be what a lossy link is about. */
+/** This rate is high enough not to limit a lossy link. */
 const LOSSY_BYTES_PER_MS = 100_000;
 
 /** The directions that a fault disturbs. */
@@ -37,7 +37,7 @@ export function directionsOf(fault: LinkFault, nodes: readonly string[]): readon
   }
 }
 
-/** @param prng of the losses on a lossy link */
+/** @param prng Draws the losses of a lossy link. */
 export function begin(network: ClusterNetwork, fault: LinkFault, nodes: readonly string[], prng: Prng): Promise<void> {
   return setAll(network, directionsOf(fault, nodes), () => conditionOf(fault, prng));
 }

@@ -40,7 +40,7 @@ export async function expectToPass(
   return report;
 }
 
-/** Faults of any kind. */
+/** Counts the faults of all kinds. */
 export function faultsIn(report: RunReport): number {
   return [...report.faults.values()].reduce((sum, count) => sum + count, 0);
 }

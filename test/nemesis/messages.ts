@@ -12,7 +12,7 @@ export interface Published {
   readonly sentAtMs: number;
   /** Undefined: it was refused, or never answered. */
   answeredAtMs?: number;
-  /** What PUBLISH has answered; scripts do not know it. */
+  /** The reply to PUBLISH, which scripts do not get. */
   receivers?: number;
   /** The write before it was acknowledged: it has set the publisher's key to `number`. */
   isWritten?: boolean;
@@ -21,20 +21,20 @@ export interface Published {
 export interface Heard {
   readonly publisher: string;
   readonly number: number;
-  /** What the publisher's key was read as afterwards, if it was. */
+  /** The value that the subscriber then read from the publisher's key, if any. */
   read?: number;
 }
 
-/** One connection, from when it was told that it listens. */
+/** One connection, from the confirmation of its subscription on. */
 export interface Subscription {
   readonly node: string;
   readonly fromMs: number;
-  /** When it last sent a PING that was answered: what its node had got before has arrived. */
+  /** The time of its last answered PING. Every message that its node had received before has arrived. */
   untilMs: number;
   readonly heard: Heard[];
 }
 
-/** Between those two nodes messages may be lost, or between that one and all others. */
+/** An interval in which messages may be lost between two nodes, or between one node and all others. */
 export interface Disturbance {
   readonly nodes: readonly string[];
   readonly fromMs: number;
@@ -49,16 +49,16 @@ export interface MessageHistory {
 
 export interface MessageCounts {
   readonly heard: number;
-  /** Of these, those that were not allowed to be missed. */
+  /** The number of those that had to arrive. */
   readonly owed: number;
 }
 
-/** After a fault is over, until links stand again. */
+/** The time after a fault until the links have reconnected. */
 const AFTERMATH_MS = 5_000;
 
 const nameOf = ({ publisher, number }: Heard): string => `message ${number} of ${publisher}`;
 
-/** The first rule that is broken, in words; else what was looked at. */
+/** Returns a description of the first broken rule, or else the counts of what was checked. */
 export function judgeMessages({ published, subscriptions, disturbances }: MessageHistory): string | MessageCounts {
   const byName = new Map(published.map((message) => [nameOf(message), message]));
   const owedTo = new Map<Published, number>();

@@ -23,7 +23,7 @@ const SWITCH = 'switch';
 const SWITCH_ADDRESS = '10.77.0.254/24';
 const NOBODY = '02:00:00:00:ff:ff';
 
-/** What a switch can do to a link. */
+/** The link conditions that a switch can produce. */
 export const KINDS_OF_NAMESPACES: readonly FaultKind[] = [
   'kill',
   'stop',
@@ -47,7 +47,7 @@ export class NamespaceNetwork implements ClusterNetwork {
   private readonly logFolder: string;
   private readonly places = new Map<string, Place>();
 
-  /** @param logFolder of the processes that keep the namespaces */
+  /** @param logFolder The log directory of the processes that keep the namespaces alive. */
   constructor(logFolder: string) {
     this.logFolder = logFolder;
   }
@@ -71,7 +71,7 @@ export class NamespaceNetwork implements ClusterNetwork {
     return [...this.within(nodeId), ...command];
   }
 
-  /** Throws a TypeError for a condition that a switch cannot bring about. */
+  /** Throws a TypeError for a condition that a switch cannot produce. */
   async set(from: string, to: string, condition: LinkCondition): Promise<void> {
     if (condition.type === 'slow') throw new TypeError('a link between namespaces is cut or open');
     await this.pointTo(from, to, condition.type === 'held' ? NOBODY : this.placeOf(to).hardware);
@@ -94,7 +94,8 @@ export class NamespaceNetwork implements ClusterNetwork {
     const cable = `to-${nodeId}`;
     await ip('link', 'add', cable, 'type', 'veth', 'peer', 'name', 'eth0');
     await ip('link', 'set', cable, 'master', SWITCH, 'up');
-    // The namespace is there a moment after its process: until then the other end would move to where it is already.
+    // The namespace exists only shortly after its process starts. Until then, the other end would move into its current
+    // namespace.
     await until(`${nodeId} has a namespace`, async () => {
       const links = await this.ipIn(nodeId, 'link', 'show', 'type', 'bridge');
       return !links.includes(SWITCH);

@@ -21,9 +21,9 @@ const WATCH_MS = 500;
 /** A report costs every node a few connections. */
 const CHECK_INTERVAL_MS = 1_000;
 const LOOK_WHILE_CLEAR_MS = 3_000;
-/** How long a fault waits for others to be over; then the next one is drawn. */
+/** How long a fault waits for others to end, before the next one is drawn. */
 const MAX_WAIT_MS = 4_000;
-/** By how much a round may be longer for its first fault, unless it is the last moment of a run. */
+/** How much a round may be extended for its first fault, except at the end of a run. */
 const FIRST_FAULT_MS = 120_000;
 /** A node that is asked to stop gives up handing over after 10 s, and may be alone on a busy machine. */
 const STOP_BOUND_MS = 60_000;
@@ -31,7 +31,7 @@ const RESTART_WAIT = '90s';
 
 export interface NemesisDeps {
   readonly cluster: SpawnedCluster;
-  /** Nodes that may be away at once. */
+  /** The number of nodes that may be down at once. */
   readonly tolerated: number;
   readonly logFolder: string;
   readonly tell: (line: string) => void;
@@ -41,23 +41,23 @@ export interface Strikes {
   readonly seed: number;
   /** At least one. */
   readonly kinds: readonly FaultKind[];
-  /** Between two faults, ms. */
+  /** The pause between two faults, in ms. */
   readonly maxGapMs: number;
   /** On `performance`'s clock. */
   readonly untilMs: number;
 }
 
 export class Nemesis {
-  /** Faults that were done. */
+  /** The faults that were injected. */
   readonly counts = new Map<FaultKind, number>();
-  /** Faults that may cost messages between nodes that live. That a node ends is none: its clients know. */
+  /** The faults that may lose messages between live nodes. A node's exit is not one, because its clients notice it. */
   readonly disturbances: Disturbance[] = [];
   private readonly deps: NemesisDeps;
   private readonly budget: Budget;
   private readonly nodes: readonly string[];
   /** Nodes whose process is down or paused on purpose, and directions of links ("n1>n2") that are disturbed. */
   private readonly busy = new Set<string>();
-  /** Nodes that do not run on purpose. */
+  /** The nodes that were stopped on purpose. */
   private readonly down = new Set<string>();
   private underWay = 0;
   private struck = 0;
@@ -70,7 +70,10 @@ export class Nemesis {
     this.nodes = deps.cluster.nodeIds;
   }
 
-  /** Strikes until the time is over, then mends everything. Rejects with a Finding when a node has ended by itself. */
+  /**
+   * Injects faults until the time is up, and then heals them all. Rejects with a Finding if a node has exited by
+   * itself.
+   */
   async strike({ seed, kinds, maxGapMs, untilMs }: Strikes): Promise<void> {
     const failures: unknown[] = [];
     const done: Promise<void>[] = [];
@@ -80,11 +83,11 @@ export class Nemesis {
       this.watch().catch((error: unknown) => failures.push(error));
     }, WATCH_MS);
     try {
-      // Nodes that a busy machine has taken away may leave no room for a fault in all that time.
+      // Nodes that a busy machine has delayed may use up the fault budget for all that time.
       const endMs = (): number =>
         untilMs + (done.length === 0 && untilMs - beganMs >= MAX_WAIT_MS ? FIRST_FAULT_MS : 0);
       while (performance.now() < endMs() && failures.length === 0) {
-        // Drawn whole, whatever becomes of it, so that what follows is the same again.
+        // All parameters are drawn even if the fault is skipped, so that later draws stay deterministic.
         const ofStrike = prng.fork();
         await pause(ofStrike.below(maxGapMs));
         const fault = drawFault(ofStrike, kinds, { nodes: this.nodes, suffering: this.budget.suffering });
@@ -99,7 +102,7 @@ export class Nemesis {
     if (failures.length > 0) throw failures[0];
   }
 
-  /** Throws a Finding when a node has ended that was not to. */
+  /** Throws a Finding if a node has exited unexpectedly. */
   async checkNodes(): Promise<void> {
     for (const nodeId of this.nodes) {
       const node = this.deps.cluster.processOf(nodeId);
@@ -117,7 +120,7 @@ export class Nemesis {
     }
   }
 
-  /** Undefined while it would be too much, or its victims are in the middle of another fault. */
+  /** Returns undefined while the fault would exceed the budget, or its victims are affected by another fault. */
   private take(fault: Fault): readonly Charge[] | undefined {
     const { budget, nodes } = this;
     if (this.claimsOf(fault).some((claim) => this.busy.has(claim))) return undefined;
@@ -132,7 +135,7 @@ export class Nemesis {
     return charge === undefined ? undefined : [charge];
   }
 
-  /** What no other fault may touch meanwhile. */
+  /** Returns the resources that no other fault may use meanwhile. */
   private claimsOf(fault: Fault): readonly string[] {
     switch (fault.kind) {
       case 'kill':
@@ -215,7 +218,7 @@ export class Nemesis {
     await bringDown();
     await pause(ms);
     for (const node of nodes) {
-      // One that was about to restart by itself may have done so.
+      // A node that was about to restart by itself may have done so.
       if (!this.deps.cluster.processOf(node).running) this.deps.cluster.startNode(node);
       this.down.delete(node);
     }
@@ -232,7 +235,7 @@ export class Nemesis {
     clearTimeout(timer);
     if (how === undefined)
       throw new Finding('stuck', `${nodeId} has not stopped ${STOP_BOUND_MS / 1000} s after SIGTERM:\n${node.tail()}`);
-    // A process that has only just begun does not know of signals yet, and one that was to restart says so.
+    // A process that has just started has no signal handlers yet, and one that was about to restart reports that.
     const inOrder = ['exited with code 0', 'exited with code 75', 'was killed by SIGTERM'];
     if (!inOrder.includes(how)) throw new Finding('defect', `${nodeId} was asked to stop and ${how}:\n${node.tail()}`);
   }
@@ -246,7 +249,7 @@ export class Nemesis {
     const restart = new NodeProcess('cluster restart', command, join(logFolder, 'rolling-restart.log'));
     const how = await restart.ended;
     if (restart.exitCode === 0) return;
-    // Refused for what another fault has done to a node; that is as it should be.
+    // A refusal that results from another fault is expected.
     if (this.struck > struck) return this.deps.tell(`rolling-restart ${how}: ${restart.tail()}`);
     throw new Finding('stuck', `\`dcache cluster restart\` ${how}, with no other fault under way:\n${restart.tail()}`);
   }

@@ -14,7 +14,7 @@ export function isProtocol(text: string): text is Protocol {
 }
 
 export interface Access {
-  /** Of all nodes. */
+  /** The addresses of all nodes. */
   readonly endpoints: readonly string[];
   readonly hasVersions: boolean;
   readonly connect: (endpoints: readonly string[]) => Asker;

@@ -14,7 +14,7 @@ import { LIVE_TIMEOUT_MS } from './live-run.js';
 
 const NEMESIS = join(import.meta.dirname, '../../bin/nemesis.mjs');
 
-// Skipped elsewhere: processes are stopped and links cut by means of Linux (/proc, network namespaces).
+// The test needs Linux (/proc, network namespaces) to pause processes and cut links.
 test(
   'three nodes in raft mode: what clients saw is linearizable, whatever a seed does to processes and links',
   { ...NEEDS_LINUX, timeout: LIVE_TIMEOUT_MS },

@@ -11,7 +11,7 @@ export function testOverRedis(
   seed: number,
   seconds: number,
 ): void {
-  // Skipped elsewhere: processes are stopped and links cut by means of Linux (/proc, network namespaces).
+  // The test needs Linux (/proc, network namespaces) to pause processes and cut links.
   test(
     `${describeShape(shape)}, over ${protocol}: what clients saw is linearizable, whatever seed ${seed} does`,
     { ...NEEDS_LINUX, timeout: LIVE_TIMEOUT_MS },
@@ -20,7 +20,7 @@ export function testOverRedis(
       expect(faultsIn(report)).toBeGreaterThan(0);
       expect(report.rounds[0]?.done).toBeGreaterThan(100);
       if (protocol === 'redis') expect(report.rounds[0]?.transactions).toBeGreaterThan(0);
-      // Of no request that clients send.
+      // Clients never send this request.
       expect(report.rounds[0]?.failures.has('INVALID_ARGUMENT')).toBe(false);
     },
   );

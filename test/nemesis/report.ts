@@ -14,7 +14,7 @@ export interface RunReport {
   readonly faults: ReadonlyMap<FaultKind, number>;
   readonly keptValues: number;
   readonly keptReads: number;
-  /** Of the round that failed, or the last one. */
+  /** The number of the failed round, or of the last one. */
   readonly historyFile: string;
 }
 
@@ -42,7 +42,7 @@ export function describeRound(number: number, round: RoundReport): string {
   return `round ${number}: ${done} done, ${notDone} not done, ${unknown} unknown; whole after ${seconds1(wholeAfterMs)} s, longest stall ${seconds1(longestStallMs)} s; ${codes}`;
 }
 
-/** What to say when a run has not passed, and how to look further. */
+/** Describes a failed run, and how to investigate it. */
 export function describeFailure({ verdict, seed, historyFile }: RunReport, folder: string): string {
   if (verdict.type === 'passed') return '';
   const titles = { violation: 'broken promise', stuck: 'no recovery', defect: 'defect' } as const;

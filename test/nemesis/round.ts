@@ -24,10 +24,10 @@ import { TransactionClients } from './transaction-clients.js';
 import { Finding } from './verdict.js';
 import { drawWorkload, Workload } from './workload.js';
 
-/** With no more nodes away than are tolerated, somebody is always answered within this time. */
+/** Within the fault tolerance, some request must be answered within this time. */
 const STALL_BOUND_MS = 30_000;
 const CLIENTS = 4;
-/** Where faults and a busy machine have let fewer through, clients go on when all is mended: a history of a few would say little. */
+/** If fewer requests have succeeded, the clients continue after healing, because a short history proves little. */
 const MIN_DONE = 200;
 const READ_TIMEOUT_MS = 20_000;
 /** Kept values that are read after each round; all of them at the end of the run. */
@@ -49,7 +49,7 @@ export interface RoundDeps {
   readonly hasChannels: boolean;
   readonly nemesis: Nemesis;
   readonly kept: KeptValues;
-  /** Within which the cluster has to be whole once nothing disturbs it any more. */
+  /** The time within which the cluster must be fully redundant after the last fault. */
   readonly wholeBoundMs: number;
   readonly tell: (line: string) => void;
 }
@@ -68,7 +68,11 @@ export interface RoundReport {
   readonly failures: ReadonlyMap<string, number>;
 }
 
-/** What is different from round to round. @param kinds that the cluster can meet @param lastMs of the run that are left */
+/**
+ * Draws the parameters of a round.
+ * @param kinds The faults that the cluster can tolerate.
+ * @param lastMs The remaining time of the run.
+ */
 export function drawRound(
   seed: number,
   number: number,
@@ -77,7 +81,7 @@ export function drawRound(
   historyFile: string,
 ): RoundPlan {
   const prng = new Prng(seed * 65_536 + number);
-  // Every other round leaves kinds out, so that the others meet each other more often (swarm testing).
+  // Every other round omits some kinds of faults, so that the others coincide more often (swarm testing).
   const some = kinds.filter(() => prng.chance(1, 2));
   const chosen = prng.chance(1, 2) && some.length > 0 ? some : kinds;
   const drawnMs = prng.between(20_000, 60_000);
@@ -99,7 +103,7 @@ export async function playRound(plan: RoundPlan, deps: RoundDeps): Promise<Round
     return client;
   });
   const clients = Array.from({ length: CLIENTS }, (_, i) => access.connect(rotated(access.endpoints, i)));
-  // Another one, that knows nothing of what the others have seen.
+  // A new client has no state from the earlier ones.
   const reader = connect(rotated(cluster.endpoints, plan.number), losses);
   const ports = cluster.nodeIds.map((node, i) => [node, cluster.redisEndpoints[i] ?? ''] as const);
   const channels = new ChannelClients(new Map(deps.hasChannels ? ports : []), `r${plan.number} news `);
@@ -153,7 +157,10 @@ export async function playRound(plan: RoundPlan, deps: RoundDeps): Promise<Round
   }
 }
 
-/** Throws a Finding. @param file where a history is left that breaks a rule */
+/**
+ * Throws a Finding if a rule is broken.
+ * @param file Receives the history in that case.
+ */
 function judgeChannels(
   { published, subscriptions }: ChannelClients,
   { disturbances }: Nemesis,
@@ -166,7 +173,7 @@ function judgeChannels(
   throw new Finding('violation', `${verdict}; see ${file}`);
 }
 
-/** Rejects with a Finding when nobody is answered for too long. */
+/** Rejects with a Finding if no request is answered for too long. */
 async function strikeWhileAnswered(plan: RoundPlan, { nemesis }: RoundDeps, workload: Workload): Promise<void> {
   const untilMs = performance.now() + plan.faultMs;
   let timer: NodeJS.Timeout | undefined;
@@ -207,7 +214,7 @@ async function read(key: string, client: DcacheClient, recorder: HistoryRecorder
   throw new Finding('stuck', `"${key}" cannot be read though the cluster is whole: ${code}, ${message}`);
 }
 
-/** A write whose outcome is unknown may still come. */
+/** A write with an unknown outcome may still take effect. */
 function keepWhatIsSettled(operations: readonly Operation<KvInput, KvResult>[], kept: KeptValues): void {
   const open = new Set(operations.flatMap(({ key, outcome }) => (outcome.type === 'unknown' ? [key] : [])));
   for (const { client, key, outcome } of operations) {

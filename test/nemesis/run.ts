@@ -17,7 +17,10 @@ import { verdictOf, type Verdict } from './verdict.js';
 
 const FILLING = { entries: 3_000, bytes: 400 } as const;
 
-/** Never rejects: what goes wrong is in the verdict. @param folder for histories, faults and logs; emptied first */
+/**
+ * Never rejects; failures are in the verdict.
+ * @param folder Receives histories, faults and logs, and is emptied first.
+ */
 export async function runNemesis(args: RunArguments, folder: string, out: (line: string) => void): Promise<RunReport> {
   const { shape, seed, trace } = args;
   rmSync(folder, { recursive: true, force: true });

@@ -2,14 +2,14 @@
 
 export type Verdict =
   | { readonly type: 'passed' }
-  /** A history that is not linearizable, an acknowledged value that is gone, a loss that was announced. */
+  /** A safety violation: a history that is not linearizable, a lost acknowledged value, or an announced data loss. */
   | { readonly type: 'violation'; readonly details: string }
-  /** What must happen within a bound has not. */
+  /** A liveness violation: something did not happen within its bound. */
   | { readonly type: 'stuck'; readonly details: string }
-  /** A node has ended by itself, or this program failed. */
+  /** A node has exited by itself, or this program failed. */
   | { readonly type: 'defect'; readonly details: string };
 
-/** Ends a run; what was found is in the verdict. */
+/** The error that ends a run with a verdict. */
 export class Finding extends Error {
   override readonly name = 'Finding';
   readonly verdict: Verdict;
@@ -20,7 +20,7 @@ export class Finding extends Error {
   }
 }
 
-/** What an error at the end of a run means. */
+/** Converts the error that ended a run to a verdict. */
 export function verdictOf(error: unknown): Verdict {
   if (error instanceof Finding) return error.verdict;
   return { type: 'defect', details: error instanceof Error ? (error.stack ?? error.message) : String(error) };

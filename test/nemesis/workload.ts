@@ -11,15 +11,15 @@ import { until } from '../support/until.js';
 export interface WorkloadParameters {
   readonly lanes: number;
   readonly keys: number;
-  /** Lanes that begin anew for each request, as a client that knows one node and nothing else. */
+  /** The number of lanes that use a new client for each request, which knows only one node. */
   readonly visitors: number;
-  /** Between two requests of a lane, ms. */
+  /** The pause between two requests of a lane, in ms. */
   readonly maxPauseMs: number;
   readonly readPercent: number;
   readonly conditionPercent: number;
-  /** Requests that a lane sends in one turn. */
+  /** The number of requests that a lane sends at once. */
   readonly maxAtOnce: number;
-  /** Of which each request draws one, ms. */
+  /** The timeouts in ms, of which each request draws one. */
   readonly timeoutsMs: readonly number[];
   readonly maxValueBytes: number;
   /** Keys whose values are large: streamed in pieces. */
@@ -27,11 +27,11 @@ export interface WorkloadParameters {
 }
 
 const LARGE_BYTES = [300_000, 1_100_000, 2_500_000] as const;
-/** Large values are written and read this seldom beside the others. */
+/** The probability that a request uses a large value. */
 const LARGE_ONE_IN = 120;
-/** A lane that was refused does not ask again in the same breath. */
+/** A lane pauses for this long after a refusal. */
 const PAUSE_AFTER_FAILURE_MS = 30;
-/** Nothing waits for longer than its own timeout; beyond this a client has forgotten a request. */
+/** No request waits longer than its timeout, so after this time the client must have lost it. */
 const MAX_WAIT_MS = 60_000;
 
 export function drawWorkload(prng: Prng): WorkloadParameters {
@@ -51,19 +51,19 @@ export function drawWorkload(prng: Prng): WorkloadParameters {
 
 export interface WorkloadDeps {
   readonly clients: readonly Asker[];
-  /** Of all nodes. */
+  /** The addresses of all nodes. */
   readonly endpoints: readonly string[];
   readonly connect: (endpoints: readonly string[]) => Asker;
-  /** Whether clients can ask for a change on condition that a key has a version. */
+  /** Whether clients can make a write conditional on a version. */
   readonly hasVersions: boolean;
   readonly recorder: KvRecorder;
   readonly prng: Prng;
-  /** Of the names of all keys. */
+  /** The prefix of all keys. */
   readonly prefix: string;
 }
 
 export class Workload {
-  /** The longest time in which no request was done, ms. */
+  /** The longest time without a successful request, in ms. */
   longestStallMs = 0;
   /** Failures by their codes. */
   readonly failures = new Map<string, number>();
@@ -76,7 +76,7 @@ export class Workload {
   private done = 0;
   private stopped = false;
 
-  /** Starts at once; the clients are used in turn. */
+  /** Starts at once, and uses the clients round-robin. */
   constructor(parameters: WorkloadParameters, deps: WorkloadDeps) {
     this.parameters = parameters;
     this.deps = deps;
@@ -87,17 +87,20 @@ export class Workload {
     ];
   }
 
-  /** How long ago the last request was done, ms. */
+  /** The time since the last successful request, in ms. */
   stallMs(): number {
     return performance.now() - this.lastDoneMs;
   }
 
-  /** Resolves when so many requests are done, or no more are sent. */
+  /** Resolves when that many requests have succeeded, or the workload stops. */
   async untilDone(count: number): Promise<void> {
     await until(`${count} requests are done`, () => this.stopped || this.done >= count);
   }
 
-  /** No more requests. @returns whether all that were under way have ended as they must. */
+  /**
+   * Stops sending requests.
+   * @returns Whether all requests in flight have settled in time.
+   */
   async stop(): Promise<boolean> {
     this.stopped = true;
     let timer: NodeJS.Timeout | undefined;
@@ -124,7 +127,10 @@ export class Workload {
     }
   }
 
-  /** Only what a node knows by itself sends such a client elsewhere: it would believe one that has been taken out without noticing. */
+  /**
+   * Such a client is redirected only by what one node knows, so it would trust a node that has been removed without
+   * noticing.
+   */
   private async visit(authContext: number, prng: Prng): Promise<void> {
     const { connect, endpoints, recorder } = this.deps;
     while (!this.stopped) {
@@ -135,7 +141,7 @@ export class Workload {
     }
   }
 
-  /** @returns whether it was done. */
+  /** @returns Whether the request succeeded. */
   private async send(prng: Prng, recorded: Parameters<typeof request>[0]): Promise<boolean> {
     const { parameters, deps } = this;
     const large = parameters.largeKeys > 0 && prng.chance(1, LARGE_ONE_IN);
@@ -161,7 +167,7 @@ export class Workload {
     return { type: 'set', value: sizedValue(this.newName(), prng.pick(LARGE_BYTES)) };
   }
 
-  /** A third of the keys hold numbers for the most part, a third values of some size. */
+  /** A third of the keys mostly hold numbers, and another third larger values. */
   private draw(prng: Prng, number: number, version: number): KvInput {
     const { readPercent, maxValueBytes } = this.parameters;
     if (prng.chance(readPercent, 100)) return { type: prng.chance(9, 10) ? 'get' : 'inspect' };

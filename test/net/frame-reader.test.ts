@@ -11,14 +11,14 @@ import { append } from '../links/data/link-peer.js';
 
 const MAX_PAYLOAD = 1_000;
 
-/** A frame with a payload of so many times 8 bytes. */
+/** Returns a frame with a payload of that many 8-byte words. */
 function frameOf(units: number, fill: number): Uint8Array {
   const frame = new Uint8Array(FRAME_HEADER_BYTES + units * 8).fill(fill);
   sealFrame('messages', frame);
   return frame;
 }
 
-/** Pieces of their own memory, cut at these places. */
+/** Splits the bytes at these offsets into chunks with their own memory. */
 function cut(bytes: Uint8Array, places: readonly number[]): Uint8Array[] {
   const ends = [...new Set(places.map((place) => place % (bytes.length + 1))), bytes.length].sort((a, b) => a - b);
   return ends.map((end, i) => bytes.slice(ends[i - 1] ?? 0, end));

@@ -42,7 +42,7 @@ export class Heap<T> {
     this.elements.length = 0;
   }
 
-  /** Lets `element` take the place of the first one. */
+  /** Replaces the first element with `element`. */
   private sink(element: T): void {
     const { elements } = this;
     let at = 0;

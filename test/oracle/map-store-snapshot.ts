@@ -17,11 +17,11 @@ const FORMAT = 2;
 const PIECE_BYTES = 256 * 1024;
 
 export interface MapRecord {
-  /** Of a hash: its fields (hashes/fields.ts). */
+  /** For a hash, the value holds its fields (hashes/fields.ts). */
   readonly value: Uint8Array;
   readonly of?: Collection;
   readonly version: number;
-  /** Infinity when the key lives for ever. */
+  /** It is Infinity for a key without a TTL. */
   readonly expiresAtMs: number;
 }
 
@@ -29,7 +29,7 @@ export interface MapStoreState {
   readonly records: ReadonlyMap<string, MapRecord>;
   readonly lastVersion: number;
   readonly timeMs: number;
-  /** Large values on their way, by the numbers of their uploads. */
+  /** The unfinished large values, by upload number. */
   readonly uploads: ReadonlyMap<number, Uint8Array | 'gone'>;
 }
 
@@ -60,7 +60,7 @@ export class MapStoreSnapshot implements StoreSnapshot {
   }
 
   release(): void {
-    // The garbage collector's business.
+    // The garbage collector frees it.
   }
 }
 

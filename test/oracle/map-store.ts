@@ -56,7 +56,7 @@ export class MapStore implements KvStore {
   private readonly expiries = new Heap<Expiry>((a, b) => a.atMs < b.atMs || (a.atMs === b.atMs && a.key < b.key));
   private heldBytes = 0;
   private lastVersion = 0;
-  /** Large values on their way in pieces, by the numbers of their uploads. */
+  /** The unfinished large values, by upload number. */
   private uploads = new Map<number, Uint8Array | 'gone'>();
   private logTimeMs = 0;
 
@@ -84,7 +84,7 @@ export class MapStore implements KvStore {
     }
   }
 
-  /** There is no cap here: what is set is remembered and has no effect. */
+  /** This store has no memory limit. The setting is kept but has no effect. */
   setMemoryRules(rules: MemoryRules): void {
     this.memoryRules = rules;
   }
@@ -146,7 +146,7 @@ export class MapStore implements KvStore {
   }
 
   packsWith(): void {
-    // Values are here as clients know them.
+    // This store holds values uncompressed.
   }
 
   dropUploads(): void {
@@ -284,7 +284,7 @@ export class MapStore implements KvStore {
     return { type: 'delete', deleted, ...old };
   }
 
-  /** A change of the lifetime alone keeps the version: the value has not changed. */
+  /** A change of only the TTL keeps the version, because the value has not changed. */
   private expire(write: Write<'expire'>): WriteReply {
     const key = toLatin1(write.key);
     const before = this.records.get(key);
@@ -413,7 +413,7 @@ export class MapStore implements KvStore {
     return { type: 'transaction', replies: replies as KeyReply[] };
   }
 
-  /** Changes of one hash that follow each other are one version, unless it ends between them. */
+  /** Consecutive changes of one hash share a version, unless the hash is deleted between them. */
   private applyRun(key: string, run: readonly KeyRequest[]): readonly KvReply[] {
     const before = this.lastVersion;
     let endsBetween = false;
@@ -470,7 +470,7 @@ export class MapStore implements KvStore {
     return { type: 'flush', removed };
   }
 
-  /** In byte order of the keys; the cursor is the last key returned, behind a byte that makes it never empty. */
+  /** Scans in byte order. The cursor is the last key returned, after a byte that keeps it non-empty. */
   private scan(request: Extract<ReadRequest, { type: 'scan' }>, nowMs: number): ReadReply {
     const prefix = toLatin1(request.prefix);
     const after = request.cursor.length > 0 ? toLatin1(request.cursor.subarray(1)) : undefined;

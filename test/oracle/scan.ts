@@ -7,7 +7,7 @@ import { IndexCursor } from '../../src/store/index/hash-index.js';
 import { RECORD_FRAGMENT, type RecordView } from '../../src/store/segments/record.js';
 import type { SegmentStore } from '../../src/store/segments/segment-store.js';
 
-/** Every tag up to this one has been walked; good for stores with the same hash seed only. */
+/** Every tag up to this one has been visited. It is valid only for stores with the same hash seed. */
 export type ScanCursor = number;
 
 const LOWEST_TAG = -(2 ** 31);
@@ -16,9 +16,9 @@ export const SCAN_START: ScanCursor = LOWEST_TAG - 1;
 export const SCAN_END: ScanCursor = 2 ** 31 - 1;
 
 /**
- * Calls `visit` for the keys with `prefix` that are not over at `nowMs`, after looking at `limit` entries or, if a tag has
- * more, at one tag's. The record is borrowed for the call, during which the store is not changed. Of a large value it is the
- * head: look the key up for the value. Returns the cursor for the next page, SCAN_END when done.
+ * Calls `visit` for the keys with `prefix` that have not expired at `nowMs`. It examines `limit` entries, or all
+ * entries of one tag if that has more. The record is borrowed for the call, which must not change the store. For a
+ * large value it is the head record, so the value needs a lookup. Returns the cursor for the next page, or SCAN_END.
  */
 export function scan(
   store: SegmentStore,

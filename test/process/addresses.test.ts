@@ -36,7 +36,7 @@ describe.each([
         await old.node('n3').kill();
         await young.plan('n1', 'n2');
         young.plans.set('n3', old.planOf('n3'));
-        // The old cluster calls there again and again while the new one is being founded.
+        // The old cluster keeps dialling that address while the new one bootstraps.
         await young.start('n3');
         await Promise.all(['n1', 'n2'].map((id) => young.start(id)));
         const { clusterId } = await young.untilServing();

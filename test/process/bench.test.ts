@@ -11,12 +11,12 @@ import { needs } from '../support/requirements.js';
 import { retryTransient } from '../support/retry-transient.js';
 import { playScene, SCENE_TIMEOUT_MS, type Scene } from './harness.js';
 
-/** One after the other: each has a cluster that is under load. */
+/** The tests run sequentially, because each has a cluster under load. */
 function scene(name: string, play: (scene: Scene) => Promise<void>): void {
   test(name, { timeout: SCENE_TIMEOUT_MS }, () => playScene(play, { mode: 'raft', nodes: 1 }));
 }
 
-/** Temporary folders of the command are made below the scene's. */
+/** The command creates its temporary directories inside the scene's. */
 const inside = (scene: Scene): { env: Record<string, string> } => ({ env: { TMPDIR: scene.folder } });
 const leftovers = (scene: Scene): string[] => readdirSync(scene.folder).filter((name) => name.startsWith('dcache-'));
 const isAlive = (pid: number): boolean => existsSync(`/proc/${pid}`);
@@ -94,7 +94,7 @@ scene('a benchmark on a running cluster leaves its other keys alone and removes 
     '50',
     '--clients',
     '8',
-    // One request in twenty is an insert: a busy machine has to come to some.
+    // One request in twenty is an insert, so even a busy machine must reach some.
     '--duration',
     '2s',
   ];
@@ -146,7 +146,7 @@ scene('a benchmark that cannot be is refused before anything is started', async 
 
 const RIVALS = ['redis', 'memcached', 'etcd'] as const;
 
-/** Where none of them is installed there is nobody to be compared with. */
+/** If none of them is installed, there is nothing to compare with. */
 const installed = RIVALS.filter((name) => notInstalled([name]).length === 0);
 
 test(
@@ -191,6 +191,6 @@ function commandOf(pid: string): string {
   try {
     return readFileSync(`/proc/${pid}/cmdline`, 'utf8');
   } catch {
-    return ''; // ended meanwhile
+    return ''; // exited meanwhile
   }
 }

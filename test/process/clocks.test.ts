@@ -18,7 +18,7 @@ function clockScene(
   flags: NodeFlags,
   play: (scene: Scene, clocks: NodeClocks) => Promise<void>,
 ): void {
-  // Elsewhere no library can be loaded before the C library in this way.
+  // Only Linux can preload a library before the C library in this way.
   test(name, { ...NEEDS_LINUX, timeout: SCENE_TIMEOUT_MS }, () =>
     playScene(async (scene) => {
       const clocks = new NodeClocks(scene.folder);
@@ -169,7 +169,7 @@ clockScene(
     const writer = scene.client(...others);
     await untilWritten(scene, () => setText(writer, 'colour', 'blue'));
     const answers = readers.map((reader) => reader.get('colour'));
-    await new Promise((resolve) => setImmediate(resolve)); // requests of one turn leave at its end
+    await new Promise((resolve) => setImmediate(resolve)); // requests are sent at the end of the event-loop iteration
     clocks.set(paused, { monotonicMs: pausedAtMs - performance.now() });
     scene.node(paused).signal('SIGCONT');
 

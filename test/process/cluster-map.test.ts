@@ -15,7 +15,7 @@ eccScene('cluster map shows groups, positions, epochs and primaries, for people 
   interface MapJson {
     readonly groups: readonly { readonly epoch: number; readonly positions: readonly { readonly holder: string }[] }[];
   }
-  // It may change between two looks, where the machine is busy.
+  // On a busy machine it may change between two polls.
   const json = await scene.until('programs are told the same as the library', async () => {
     const told = JSON.parse((await scene.cli(['cluster', 'map', '--json'])).stdout) as MapJson;
     const groups = (await untilRedundant(scene)).map?.groups ?? [];

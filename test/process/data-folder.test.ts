@@ -25,7 +25,7 @@ scene('a node whose snapshot is damaged does not serve it, and says how to go on
   const leader = await scene.leader();
   const hurt = leader === 'n1' ? 'n2' : 'n1';
   await scene.node(hurt).kill();
-  // Killed while it changed to a newer one, it has two.
+  // A node that was killed while it switched to a newer one has two.
   for (const name of snapshotsOf(scene, hurt)) {
     truncateSync(join(scene.folder, `data-${hurt}`, 'snapshots', name), 100);
   }
@@ -60,7 +60,8 @@ scene('an older copy of a data directory is refused, and the node joins without 
     cpSync(copy, folder, { recursive: true });
     return scene.start(id);
   };
-  // Only the leader that this node has acknowledged to knows; where a busy machine has changed it, the node catches up.
+  // Only the leader that received this node's acknowledgements can detect the loss. If a busy machine has changed the
+  // leader, the node catches up.
   const refused = await scene.until('a leader has lasted', async () => {
     const node = await putBack();
     await Promise.race([node.ended, scene.untilEqual()]);
@@ -104,7 +105,7 @@ scene('a node with the data of another cluster is not listened to, and both clus
   await scene.startAll();
   const theirs = (await scene.status('n1'))?.clusterId ?? '';
   await Promise.all(['n1', 'n2', 'n3'].map((id) => scene.node(id).kill()));
-  // A majority whose data are gone founds a new cluster.
+  // A majority without data bootstraps a new cluster.
   await Promise.all(['n1', 'n2'].map((id) => scene.start(id, { 'data-dir': `new-${id}` })));
   const ours = await scene.until(
     'the new cluster has a name',

@@ -13,7 +13,7 @@ import { DCACHE } from '../support/process-cluster.js';
 import { needs } from '../support/requirements.js';
 
 const APART = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc', '--propagation', 'private'];
-/** The system gives up on a machine that is off after 130 s. */
+/** The kernel gives up on a powered-off machine after 130 s. */
 const SOON_MS = 100_000;
 
 /** 10.77.0.2 is a machine that is off. `node_ N` starts a node at 127.0.0.1; `until_ COMMAND` tries until it succeeds. */
@@ -45,7 +45,7 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-/** What the script prints. It is killed when it is not done in time, and has printed less. */
+/** Returns the script's output. The script is killed on a timeout, and the output is then incomplete. */
 function apart(script: string): Promise<string> {
   const env = { PATH: process.env.PATH, NODE: process.execPath, DCACHE };
   const child = spawn('unshare', [...APART, 'sh', '-c', PREPARED + script], { cwd: folder, env });

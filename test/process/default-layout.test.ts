@@ -36,7 +36,7 @@ describe.sequential('the default layout', () => {
         stderr: `error: 1 of 3 nodes up, 2 needed; down: n2, n3. Start one with the command that \`${DCACHE} cluster recover ${endpoints.slice(0, 2).join(' ')}\` shows\n`,
       });
 
-      // Both at once: binding decides who gets which place.
+      // Both start at once, and binding the ports decides which gets which slot.
       const others = ['second', 'third'].map((name) => scene.spawn(name, ['node', 'start', '--mode', 'raft']));
       await Promise.all(others.map((node) => node.says('listens on')));
       const places = others.map((node) => /n\d listens on \S+/.exec(node.output)?.[0]).sort();
@@ -69,7 +69,7 @@ describe.sequential('the default layout', () => {
       await again.says('The cluster is running.');
       expect(await scene.cli(['kv', 'get', 'fruit'])).toMatchObject({ exitCode: 0, stdout: 'cherry' });
 
-      // Where the machine is busy the first may be heard too late, and what is told then is that its ports are taken.
+      // On a busy machine the first node may respond too late, and the error then says that its ports are in use.
       const second = await scene.until('the first is heard', async () => {
         const answer = await scene.cli([...start, '--data-dir', 'second']);
         return answer.stderr.includes('another process listens') ? undefined : answer;
@@ -225,7 +225,7 @@ describe.sequential('the default layout', () => {
     });
   });
 
-  // Elsewhere there is no /proc to tell when all nodes have been started.
+  // Other systems have no /proc that shows when all nodes have started.
   test(
     'when cluster start dies before its nodes listen for that, they do not stay behind either',
     NEEDS_LINUX,
@@ -234,7 +234,7 @@ describe.sequential('the default layout', () => {
         useDefaultLayout(scene, 3);
         const cluster = scene.spawn('cluster start', ['cluster', 'start', '--mode', 'raft', '--nodes', '3']);
         const logs = ['n1', 'n2', 'n3'].map((id) => join(scene.folder, '.dcache/raft', id, 'node.log'));
-        // The log is there a moment before its node is.
+        // The log file exists shortly before its node does.
         const underWay = (): boolean => logs.every(existsSync) && childrenOf(cluster.pid) === 3;
         await scene.until('the nodes are under way', () => Promise.resolve(underWay()));
         await cluster.kill();

@@ -13,7 +13,7 @@ const PLACES = [1, 2, 3, 4, 5].map((number) => defaultNode(number));
 /** Listening on this port is the lock. Unlike a file with a process ID, it cannot outlive its owner. */
 const LOCK_PORT = 7100;
 
-/** Tells the scene where the nodes of the default layout will be. */
+/** Registers the addresses of the default layout with the scene. */
 export function useDefaultLayout(scene: ProcessCluster, nodes: number): void {
   for (const defaultNode of PLACES.slice(0, nodes)) {
     scene.plans.set(defaultNode.nodeId, {
@@ -41,7 +41,10 @@ export async function portsInUse(): Promise<number[]> {
   return ports.filter((_, i) => !free[i]);
 }
 
-/** For `beforeAll`: waits for other test files, and returns what lets the next one go on. Rejects when somebody else has the ports. */
+/**
+ * Waits for other test files, and returns the function that releases the lock. It is meant for `beforeAll`, and rejects
+ * if another process has the ports.
+ */
 export async function takeDefaultPorts(): Promise<() => void> {
   const lock = await until(`other tests have released port ${LOCK_PORT}`, tryLock, { deadlineMs: 580_000 });
   const letGo = (): void => void lock.close();

@@ -34,7 +34,7 @@ async function whichAreThere(reader: DcacheClient, records: readonly Loaded[]): 
   });
 }
 
-/** Kills a client that loads `records` when `started` of them are there. Returns which are there in the end. */
+/** Kills a client that loads `records` once `started` of them are stored. Returns which are stored in the end. */
 async function loadHalfOf(scene: Scene, records: readonly Loaded[], started: number): Promise<readonly Loaded[]> {
   const reader = scene.client();
   const before = await reader.count();
@@ -46,7 +46,7 @@ async function loadHalfOf(scene: Scene, records: readonly Loaded[], started: num
   );
   await scene.until('some records are there', async () => (await reader.count()) >= before + started);
   await loader.kill();
-  // What the nodes had taken in by then may still be done between two looks.
+  // Requests that the nodes had already received may still be applied between two polls.
   const there = await scene.until('what is there is also counted', async () => {
     const found = await whichAreThere(reader, records);
     return (await reader.count()) === before + found.length ? found : undefined;

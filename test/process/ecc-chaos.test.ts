@@ -9,7 +9,7 @@ import { readAll, type Scene } from './harness.js';
 import { Contention } from './load/contention.js';
 import { Load } from './load/load.js';
 
-/** Which failures, and of which nodes; other rounds than the usual ones are for a search. */
+/** The seed of the failures and their nodes. Other values are for exploratory runs. */
 const SEED = Number(process.env['DCACHE_CHAOS_SEED'] ?? 1);
 const ROUNDS = Number(process.env['DCACHE_CHAOS_ROUNDS'] ?? 3);
 

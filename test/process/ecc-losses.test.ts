@@ -13,7 +13,7 @@ const KEYS = Array.from({ length: 120 }, (_, i) => `key ${i}`);
 const valueOf = (key: string): string => `${key} ${'v'.repeat(300)}`;
 const ENTRIES = KEYS.map((key) => [key, valueOf(key)] as const);
 
-/** Until then a request may find some of what it needs. */
+/** Until then, a request may still find some of the shards that it needs. */
 function untilTheyKnow(scene: Scene): Promise<Answer> {
   return scene.until('the two that are left know', async () => {
     const answer = await scene.cli(['kv', 'get', 'key 1', '--endpoints', scene.planOf('n2').client]);
@@ -56,7 +56,7 @@ eccScene(
       return status.stdout.includes('not serving; 2 of 5 nodes up, 3 needed');
     });
 
-    // Three memories are gone: what is asked now is answered with the value that was set, or not at all.
+    // Three nodes have lost their memory, so a read returns either the written value or an error.
     await Promise.all(dead.map((id) => scene.start(id)));
     await scene.leader();
     const client = scene.client();
@@ -94,7 +94,8 @@ eccScene('with three of five memories gone nothing is given up before somebody s
   await Promise.all(dead.map((id) => scene.start(id)));
   const endpoints = ['--endpoints', scene.planOf('n2').client];
 
-  // Those whose death was noticed first may have been taken out in time, or be back: then there are groups that have lost nothing.
+  // Nodes whose failure was noticed first may have been removed in time, or be back, so some groups may have lost
+  // nothing.
   const lostGroups = await scene.until('every node says what is lost', async () => {
     const { stdout } = await scene.cli(['cluster', 'status', ...endpoints]);
     if (!scene.founders.every((id) => stdout.includes(`${id} is not serving: group`))) return undefined;

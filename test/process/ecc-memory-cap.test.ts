@@ -55,7 +55,7 @@ eccScene(
     expect(written.length * 12_000).toBeLessThan(32 * MIB);
     expectWithinCap(await status(scene), 16 * MIB);
 
-    // Which partition a key is of is not known here: one of them is full.
+    // The test does not know the partition of a key, only that one partition is full.
     let tried = 0;
     const answer = await scene.until('the command line is refused as well', async () => {
       const told = await scene.cli(['kv', 'set', `one more ${tried++}`, VALUE]);
@@ -76,7 +76,7 @@ eccScene(
         return false;
       }
     });
-    // It comes back partition by partition: a writer may be refused for a moment yet.
+    // Memory is freed partition by partition, so a write may still be refused briefly.
     const again: string[] = [];
     let writer = 100;
     await scene.until('160 more values are taken', async () => {

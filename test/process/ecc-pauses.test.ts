@@ -19,9 +19,9 @@ eccScene(
 
     scene.node(paused).signal('SIGSTOP');
     await untilWritten(scene, () => setText(scene.client(...others), 'colour', 'blue'));
-    // Soon enough that the connections, which nobody answers on, have not been given up.
+    // The pause ends before the unanswered connections time out.
     const answers = readers.map((reader) => reader.get('colour'));
-    await new Promise((resolve) => setImmediate(resolve)); // requests of one turn leave at its end
+    await new Promise((resolve) => setImmediate(resolve)); // requests are sent at the end of the event-loop iteration
     scene.node(paused).signal('SIGCONT');
 
     expect(await Promise.all(answers)).toEqual(readers.map(() => 'blue'));

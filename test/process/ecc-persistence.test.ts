@@ -63,7 +63,7 @@ eccScene(
     await expectAll(scene);
     await scene.until('the files are gone', () => scene.founders.every((id) => filesOf(scene, id).length === 0));
 
-    // Nothing can be written under the name of a folder.
+    // A directory with that name makes the write fail.
     for (let group = 0; group < 12; group++) mkdirSync(join(folderOf(scene, 'n2'), `unfinished-${group}`));
     expect((await stopCluster(scene)).map((code) => code === 0)).toEqual([true, false, true]);
     expect(scene.node('n2').output).toContain('files could not be written');
@@ -136,7 +136,7 @@ eccScene(
   RS_2_1,
 );
 
-/** These tests depend on no node being taken out for its silence, however busy the machine is. */
+/** These tests require that no silent node is removed, however busy the machine is. */
 const PATIENT = { 'heartbeat-timeout-ms': '20000', 'link-timeout-ms': '60000' };
 
 async function stopBy(scene: Scene, id: string, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {

@@ -36,7 +36,7 @@ function expectAll(scene: Scene, client: DcacheClient, version: number, keys = K
   }, keys);
 }
 
-/** Bytes that the cluster holds, and those of them that are records or parity of them. */
+/** Returns the bytes that the cluster holds, and how many of them are records or their parity. */
 async function heldBytes(scene: Scene): Promise<{ readonly all: number; readonly ofEntries: number }> {
   const { nodes } = await scene.untilServing();
   const sum = (of: (node: NodeReport) => number): number => nodes.reduce((total, node) => total + of(node), 0);
@@ -46,13 +46,13 @@ async function heldBytes(scene: Scene): Promise<{ readonly all: number; readonly
   return { all: sum(({ bytes }) => bytes), ofEntries };
 }
 
-/** By node, once all groups are whole. */
+/** Returns the bytes by node, once all groups are fully redundant. */
 async function places(scene: Scene): Promise<ReadonlyMap<string, number>> {
   return placesByNode(await untilRedundant(scene));
 }
 
 eccScene('a node that dies while it is refilled is refilled from the start, and nothing is missing', async (scene) => {
-  // An unthrottled refill can begin and end between two status requests.
+  // An unthrottled resync can begin and end between two status requests.
   await scene.startAll({ 'recovery-rate': '1mb' });
   await untilRedundant(scene);
   const client = scene.client();

@@ -60,12 +60,12 @@ eccScene(
   { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } },
 );
 
-/** Sends bytes that nobody asked for and waits until the other end has hung up. */
+/** Sends unsolicited bytes, and waits until the peer closes the connection. */
 function shout(address: string, bytes: Uint8Array): Promise<void> {
   const { host, port } = parseAddress(address) ?? { host: '', port: 0 };
   return new Promise((resolve) => {
     const socket = connect({ host, port });
-    socket.on('error', () => undefined); // cut in the middle of our words
+    socket.on('error', () => undefined); // closed in the middle of our message
     socket.once('close', () => resolve());
     socket.resume();
     socket.end(bytes);

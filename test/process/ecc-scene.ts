@@ -11,12 +11,14 @@ import { playScene, SCENE_TIMEOUT_MS, type Scene } from './harness.js';
 
 export const RS_3_2: ClusterShape = { mode: 'ecc', nodes: 5, code: { k: 3, m: 2 } };
 
-/** One after the other: leases are short, and many nodes on few processors would be about that and nothing else. */
+/** The tests run sequentially, because leases are short and would expire with many nodes on few cores. */
 export function eccScene(name: string, play: (scene: Scene) => Promise<void>, shape = RS_3_2): void {
   test(name, { timeout: SCENE_TIMEOUT_MS }, () => playScene(play, shape));
 }
 
-/** Waits until every group has all of its nodes in sync, each the process life that is up, and every holder leads its partition. */
+/**
+ * Waits until the running incarnation of every node is in sync in every group, and every holder leads its partition.
+ */
 export function untilRedundant(scene: Scene, asked = 'n1'): Promise<ClusterReport> {
   return scene.until('all nodes are in sync in all groups', async () => {
     const report = await scene.status(asked);
@@ -24,7 +26,7 @@ export function untilRedundant(scene: Scene, asked = 'n1'): Promise<ClusterRepor
   });
 }
 
-/** Writes, and again where a busy machine changes a primary while the write is on its way. */
+/** Writes, and retries if a busy machine changes a primary while the write is in flight. */
 export async function untilWritten(scene: Scene, write: () => Promise<unknown>): Promise<void> {
   await scene.until('the keys are written', async () => {
     try {
@@ -45,7 +47,7 @@ export function setAll(
   return untilWritten(scene, () => client.mset(entries));
 }
 
-/** How many places each node has in groups; who has none is left out. */
+/** Counts the positions of each node, and omits nodes without any. */
 export function placesByNode({ map }: ClusterReport): ReadonlyMap<string, number> {
   return shardPositionsHeld(
     (map?.groups ?? []).map(({ positions }) => ({ holders: positions.map(({ holder }) => holder) })),
@@ -56,7 +58,7 @@ export function partitionOf({ map }: ClusterReport, key: string): PartitionName 
   return partitionOfSlot(slotOf(Buffer.from(key)), map?.groups.length ?? 0, map?.k ?? 0);
 }
 
-/** The node that leads the partition of `key`, as `report` has it. */
+/** Returns the primary of `key` according to `report`. */
 export function primaryOf(report: ClusterReport, key: string): string {
   const { group, position } = partitionOf(report, key);
   return report.map?.groups[group]?.positions[position]?.primary ?? '';

@@ -36,7 +36,7 @@ eccScene(
 
     const { exitCode, stdout } = await scene.cli(['cluster', 'remove', taken]);
     expect([exitCode, stdout]).toEqual([0, expect.stringContaining('its shards have moved to other nodes:')]);
-    // A quarter of all, give or take what the balance has moved.
+    // About a quarter of all, depending on what rebalancing has moved.
     expect(stdout).toMatch(/handing over the [1-9]\d? partitions for which it is primary/);
     await load.untilWritten(200);
     await untilRedundant(scene, leader);
@@ -50,7 +50,7 @@ eccScene(
 eccScene(
   'nodes stopped in turn as soon as the one before serves again wait until it holds its part: no value is lost',
   async (scene) => {
-    // Slow enough that the others would be stopped long before it is done.
+    // The rate is so low that the others would be stopped long before it finishes.
     await scene.startAll({ 'recovery-rate': '2mb' });
     await untilRedundant(scene);
     const client = scene.client();

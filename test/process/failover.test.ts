@@ -14,7 +14,7 @@ interface Counts {
   unknown: number;
 }
 
-/** Adds one to `key` again and again until `stopped`, and counts how it went. Any error that is no DcacheError fails the test. */
+/** Increments `key` until `stopped`, and counts the outcomes. Any error other than a DcacheError fails the test. */
 async function count(client: DcacheClient, key: string, counts: Counts, stopped: () => boolean): Promise<void> {
   while (!stopped()) {
     try {
@@ -27,7 +27,10 @@ async function count(client: DcacheClient, key: string, counts: Counts, stopped:
   }
 }
 
-/** Keeps 64 of `worker` going while the leader is killed and until `progress` has gone on for a while; a worker that fails fails it. */
+/**
+ * Runs 64 instances of `worker` while the leader is killed, and until `progress` has advanced further. A failed worker
+ * fails the test.
+ */
 async function acrossAFailover(
   scene: Scene,
   progress: () => number,
@@ -58,7 +61,7 @@ scene('increments in flight when the leader is killed count once or not at all, 
     () => counts.done,
     (stopped) => count(client, 'counter', counts, stopped),
   );
-  // What the dead leader had taken in is decided by the first entry of the next one, which has answered since.
+  // The first entry of the new leader, which has replied since, settles the writes that the dead leader had accepted.
   const total = Number(await client.get('counter'));
   expect(total).toBeGreaterThanOrEqual(counts.done);
   expect(total).toBeLessThanOrEqual(counts.done + counts.unknown);

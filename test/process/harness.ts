@@ -11,10 +11,10 @@ import { commandHere } from '../support/command-here.js';
 import { ProcessCluster, type ClusterShape } from '../support/process-cluster.js';
 import { retryTransient } from '../support/retry-transient.js';
 
-/** For a machine that has a lot else to do, and longer than any one wait; on an idle one a scene takes a few seconds. */
+/** This allows for a busy machine, and exceeds any single wait. On an idle machine a scene takes a few seconds. */
 export const SCENE_TIMEOUT_MS = 900_000;
 
-/** Commands of `cluster` that are done in a moment, as all of `kv` and `user` are. */
+/** The `cluster` commands that finish quickly, as all `kv` and `user` commands do. */
 const QUESTIONS = ['status', 'map'];
 
 const RAFT_OF_THREE: ClusterShape = { mode: 'raft', nodes: 3 };
@@ -29,8 +29,9 @@ export class Scene extends ProcessCluster {
   private readonly clients: DcacheClient[] = [];
 
   /**
-   * Runs a command to its end. Asks the scene's nodes unless `args` name endpoints or it starts something. What only asks does so in this process,
-   * unless `options` are for one of its own: to start one takes more time than most questions.
+   * Runs a command to completion, against the scene's nodes unless `args` name endpoints or start something. Quick
+   * commands run in this process unless `options` need a separate one, because starting a process takes longer than
+   * most of them.
    */
   async cli(args: readonly string[], options?: Partial<ChildOptions>): Promise<Answer> {
     const asks =
@@ -47,7 +48,7 @@ export class Scene extends ProcessCluster {
     return ['kv', 'user'].includes(topic) || (topic === 'cluster' && QUESTIONS.includes(command));
   }
 
-  /** A client of the library in this process that asks the nodes of these names, or all; closed at the end of the scene. */
+  /** Creates a library client for the named nodes, or for all. It is closed at the end of the scene. */
   client(...ids: string[]): DcacheClient {
     const endpoints = ids.length > 0 ? ids.map((id) => this.planOf(id).client) : this.endpoints;
     const client = new DcacheClient({ endpoints, timeoutMs: 10_000, ...this.credentials });
@@ -55,7 +56,7 @@ export class Scene extends ProcessCluster {
     return client;
   }
 
-  /** raft mode: waits until these nodes (or all) have applied the same. */
+  /** Waits until these nodes, or all, have applied the same entries in raft mode. */
   async untilEqual(...ids: string[]): Promise<readonly NodeReport[]> {
     const wanted = ids.length > 0 ? ids : [...this.plans.keys()];
     return this.until(`${wanted.join(', ')} have applied the same`, async () => {
@@ -67,7 +68,7 @@ export class Scene extends ProcessCluster {
     });
   }
 
-  /** Ends everything at once; stopped processes are killed as well. */
+  /** Kills all processes at once, including paused ones. */
   async close(): Promise<void> {
     const closed = this.clients.map((client) => client.close());
     await this.stop();
@@ -75,7 +76,10 @@ export class Scene extends ProcessCluster {
   }
 }
 
-/** A test that is a scene of three nodes in raft mode. Scenes of one file may run side by side (`maxConcurrency` of the configuration). */
+/**
+ * Defines a test with three nodes in raft mode. The scenes of one file may run concurrently (`maxConcurrency` in the
+ * configuration).
+ */
 export function scene(name: string, play: (scene: Scene) => Promise<void>): void {
   test.concurrent(name, { timeout: SCENE_TIMEOUT_MS }, () => playScene(play));
 }
@@ -98,7 +102,7 @@ export async function setText(client: DcacheClient, key: string, value: string):
   return (await retryTransient(() => client.set(key, value))).version;
 }
 
-/** Values of all these keys; asked for again where a busy machine had no time for some of them. */
+/** Reads all these keys, and retries those that time out on a busy machine. */
 export function readAll(
   scene: Scene,
   client: DcacheClient,

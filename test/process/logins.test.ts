@@ -14,7 +14,7 @@ import { playScene, SCENE_TIMEOUT_MS, type Scene } from './harness.js';
 const ECC: ClusterShape = { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } };
 const RAFT: ClusterShape = { mode: 'raft', nodes: 3 };
 
-/** As the library has it, so that it is known for what it is. */
+/** Uses the library's own class, so that the library recognizes it. */
 function unlessUnknown(error: Error): never {
   throw error.message.startsWith('ERR outcome unknown') ? new DcacheError('OUTCOME_UNKNOWN', error.message) : error;
 }
@@ -57,7 +57,7 @@ test.each([
     const stranger = new DcacheClient({ endpoints: scene.endpoints, user: 'shop', password: 'a guess' });
     await expect(stranger.get('shop:1')).rejects.toMatchObject({ code: 'NOT_AUTHENTICATED' });
 
-    // As a pool does it: all at once, at one node, which forwards most of what they ask.
+    // Like a connection pool, the clients connect at once to one node, which forwards most of their requests.
     const [host = '', port = ''] = scene.planOf('n2').redis.split(':');
     const options = { host, port: Number(port), username: 'shop', password: 'of the shop', lazyConnect: true };
     const pool = Array.from({ length: 150 }, () => new Redis(options));

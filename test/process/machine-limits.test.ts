@@ -20,7 +20,7 @@ const RAFT: ClusterShape = { mode: 'raft', nodes: 3 };
 const MIB = 1024 ** 2;
 const MAY_MOUNT = spawnSync('unshare', ['--mount', 'mount', '-t', 'tmpfs', 'none', '/sys/fs/cgroup']).status === 0;
 
-/** Starts its nodes by way of a shell script, which ends with `exec "$@"`. */
+/** Starts its nodes through a shell script that ends with `exec "$@"`. */
 class LimitedScene extends Scene {
   script: string | undefined;
 

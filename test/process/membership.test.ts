@@ -95,7 +95,7 @@ scene('removing the leader leaves a cluster that serves', async (scene) => {
   const others = [...scene.plans.keys()].filter((id) => id !== leader);
   await setText(scene.client(...others), 'fruit', 'cherry');
 
-  // It says so where another leader has been elected meanwhile, as on a busy machine; nothing is done then.
+  // On a busy machine another leader may have been elected meanwhile. The error says so, and the change has no effect.
   await scene.until('the leader is removed', async () => {
     const { exitCode } = await scene.cli(['cluster', 'remove', leader]);
     expect([0, 3]).toContain(exitCode);

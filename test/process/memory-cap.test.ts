@@ -5,7 +5,7 @@ import { getText, scene, setText, type Scene } from './harness.js';
 
 const VALUE = 'v'.repeat(20_000);
 
-/** How many values were taken before the first refusal; at most `limit`. */
+/** Returns how many values were accepted before the first refusal, at most `limit`. */
 async function fill(client: DcacheClient, limit: number): Promise<number> {
   for (let count = 0; count < limit; count++) {
     try {
@@ -18,7 +18,10 @@ async function fill(client: DcacheClient, limit: number): Promise<number> {
   return limit;
 }
 
-/** A value that is larger than the cap, in one piece and in several: refused before anything has made room for it. */
+/**
+ * Checks that a value larger than the memory limit is refused before anything is evicted for it, whether it has one
+ * piece or several.
+ */
 async function refusesWhatNeverFits(client: DcacheClient, capBytes: string): Promise<void> {
   for (const size of [Number(capBytes), 3 * Number(capBytes)]) {
     const refusal = client.set('huge', 'x'.repeat(size), { timeoutMs: 20_000 });
@@ -35,7 +38,7 @@ async function bytesOf(scene: Scene): Promise<number[]> {
 scene('a full cluster refuses writes with STORE_FULL, and goes on reading and deleting', async (scene) => {
   await scene.startAll({ 'max-memory': '1mb' });
   const client = scene.client();
-  // The cap is in the log within a moment of the election; what was written before it counts as well.
+  // The memory limit is logged shortly after the election, and earlier writes count towards it.
   const count = await fill(client, 200);
   expect(count).toBeGreaterThan(20);
   expect(count).toBeLessThan(60);

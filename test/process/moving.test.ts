@@ -9,13 +9,13 @@ import { placesByNode, setAll, untilRedundant } from './ecc-scene.js';
 import { playScene, SCENE_TIMEOUT_MS, type Scene } from './harness.js';
 import { Load } from './load/load.js';
 
-/** So much that the first place is on its way for many seconds at this rate. */
+/** With this much data, the first position takes many seconds to move at this rate. */
 const KEYS = Array.from({ length: 600 }, (_, i) => `fruit:${i}`);
 const RATE = '64kb';
 const BATCH = 100;
 const valueOf = (key: string): string => key.padEnd(50_000, '.');
 
-/** With n4 on its way to its first place. Afterwards all is as it was before n4 came. */
+/** Runs while the first position is moving to n4. Afterwards the cluster must be as it was before n4 joined. */
 function moveScene(play: (scene: Scene) => Promise<void>): Promise<void> {
   return playScene(
     async (scene) => {
@@ -50,7 +50,7 @@ function moveScene(play: (scene: Scene) => Promise<void>): Promise<void> {
   );
 }
 
-/** Where the machine is busy, the leader may change meanwhile. */
+/** On a busy machine the leader may change meanwhile. */
 async function untilAdded(scene: Scene, id: string): Promise<void> {
   await scene.until(`${id} may join`, async () => (await scene.cli(['cluster', 'add', id])).exitCode === 0);
 }

@@ -12,7 +12,7 @@ const RS_2_1: ClusterShape = { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } };
 const MINUTE_MS = 60_000;
 const CHECK_INTERVAL_MS = 3_000;
 
-/** Does something again and again until the function that it returns is called. */
+/** Repeats an action until the returned function is called. */
 function again(work: () => Promise<unknown>): () => Promise<void> {
   let isOver = false;
   const done = (async () => {
@@ -26,7 +26,7 @@ function again(work: () => Promise<unknown>): () => Promise<void> {
 
 async function untilTold(scene: Scene, words: string): Promise<string> {
   const startedAtMs = performance.now();
-  // As in a bookmark, or a link of a dashboard.
+  // A bookmark or a dashboard link would open the page in this way.
   const address = `http://somebody:secret@${scene.planOf('n1').http}/`;
   const page = await scene.until(`the page says "${words}"`, async () => {
     const shown = await dumpPage(address, CHECK_INTERVAL_MS);
@@ -36,7 +36,7 @@ async function untilTold(scene: Scene, words: string): Promise<string> {
   return page;
 }
 
-// Skipped without a Chromium, which is no package of this project.
+// Chromium is not a dependency of this project, so the test is skipped without it.
 test(
   'the page names a hot key, and a node that is down with the command that starts it',
   { ...NEEDS_BROWSER, timeout: SCENE_TIMEOUT_MS + MINUTE_MS },

@@ -25,7 +25,7 @@ async function expectFailure(
   expect(answer.stderr, said).not.toMatch(/^ {4}at /m);
 }
 
-/** Somebody else's program on the port. */
+/** Listens on the port, as another program would. */
 async function occupy(address: string): Promise<Server> {
   const server = createServer();
   await new Promise<void>((resolve) => server.listen({ ...parseAddress(address) }, resolve));
@@ -90,7 +90,7 @@ scene('a write that a cut-off leader has taken is reported as unknown, and may w
     for (const id of others) scene.node(id).signal('SIGCONT');
     return failure;
   };
-  // On a busy machine the others may not have stopped yet, and then it is done; or the leader has noticed, and it is not.
+  // On a busy machine the change succeeds if the others have not stopped yet, and is refused if the leader has noticed.
   const failure = await scene.until('a cut-off leader has taken a write', async () => {
     const outcome = await writeWhileCutOff();
     return outcome instanceof DcacheError && outcome.outcome === 'unknown' ? outcome : undefined;

@@ -14,7 +14,7 @@ eccScene(
     const client = scene.client('n1');
     await Promise.all(Array.from({ length: 500 }, (_, i) => setText(client, `key-${i}`, 'x'.repeat(2_000))));
 
-    await untilRedundant(scene); // as the command asks for, where it could not check everything
+    await untilRedundant(scene); // the command advises this when it could not check everything
     const whole = await scene.cli(['cluster', 'scrub']);
     expect(whole, whole.stdout + whole.stderr).toMatchObject({ exitCode: 0 });
     expect(whole.stdout).toMatch(/n1 +[1-9]\d* .*\n.*n2 +[1-9]\d* .*\n.*n3 +[1-9]\d* /);

@@ -31,7 +31,7 @@ function start(args: readonly string[], stdio: StdioOptions = 'pipe'): ChildProc
   return spawn(process.execPath, [DCACHE, ...args], { env, stdio });
 }
 
-/** As people type it. */
+/** Runs a command line in a shell. */
 function shell(script: string): Promise<Result> {
   const env = { ...process.env, DCACHE_ENDPOINTS: cluster.endpoints.join(',') };
   const child = spawn('sh', ['-c', `dcache() { "${process.execPath}" "${DCACHE}" "$@"; }; ${script}`], {

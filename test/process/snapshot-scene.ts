@@ -6,7 +6,7 @@ import type { DcacheClient } from '../../src/client/client.js';
 import { retryTransient } from '../support/retry-transient.js';
 import { setText, type Scene } from './harness.js';
 
-/** Small enough that a few hundred values make several snapshots, and a follower that was away needs one. */
+/** With this size, a few hundred values cause several snapshots, and a follower that was down needs one. */
 export const OFTEN = { 'snapshot-bytes': '20000', 'kept-entries': '2' };
 const VALUE = 'v'.repeat(200);
 

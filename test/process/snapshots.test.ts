@@ -15,7 +15,7 @@ scene('a follower that is too far behind is sent a snapshot and catches up', asy
   const late = leader === 'n3' ? 'n2' : 'n3';
   await scene.node(late).kill();
   await load(scene.client(leader), 0, 400);
-  // One may just be being written, and the one before goes when it is done.
+  // A snapshot may be in progress, and the previous one is deleted when it is complete.
   await scene.until('one snapshot is left', () => Promise.resolve(snapshotsOf(scene, leader).length === 1));
 
   await scene.start(late, OFTEN);
@@ -64,7 +64,7 @@ scene('after a kill of all, the state begins with the snapshots and nothing is m
   await scene.until('every node has taken or received a snapshot', () =>
     ids.every((id) => /snapshot taken|state restored from a snapshot/.test(scene.node(id).stderr)),
   );
-  // Later entries are flushed behind the record of the snapshot.
+  // Later entries are flushed after the record of the snapshot.
   await load(scene.client(), 0, 20);
   await scene.untilEqual();
   await Promise.all(ids.map((id) => scene.node(id).kill()));

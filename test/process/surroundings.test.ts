@@ -16,7 +16,7 @@ const MAY_CHANGE_USER = works('setpriv', '--reuid=10001', '--regid=10001', '--cl
 const MAY_BE_FIRST = works('unshare', '--pid', '--fork', '--kill-child', 'true');
 const HAS_TERMINALS = works('script', '--version');
 
-/** Nodes of one each, so that whatever is done to one of them concerns no other test. */
+/** Each test has its own single-node cluster, so that it affects no other test. */
 const IDS = ['n1', 'n2', 'n3', 'n4', 'n5', 'n6', 'n7', 'n8', 'n9'] as const;
 type Id = (typeof IDS)[number];
 
@@ -100,7 +100,7 @@ describe('a node whose log has no reader', () => {
     const { child } = start('script', ['-qec', `trap '' HUP; ${command}; echo $? > ${told}`, '/dev/null'], 'pipe');
     const report = await cluster.untilServing('n3');
     child.kill('SIGKILL');
-    // A shell hands on what it is told itself.
+    // A shell forwards the signals that it receives.
     const pid = report.nodes[0]?.pid ?? 0;
     process.kill(pid, 'SIGHUP');
     try {
@@ -109,7 +109,7 @@ describe('a node whose log has no reader', () => {
       });
       expect(code).toBe('0');
     } finally {
-      if (!existsSync(told)) process.kill(pid, 'SIGKILL'); // it belongs to nobody any more
+      if (!existsSync(told)) process.kill(pid, 'SIGKILL'); // it has been orphaned
     }
   });
 });
@@ -165,7 +165,7 @@ describe('a user whom /etc/passwd does not know', needs('root, to change the use
 });
 
 describe('the first process of a container', needs('root, for a PID namespace', MAY_BE_FIRST), () => {
-  /** Of a process that `unshare` has started. */
+  /** Returns the pid of the process that `unshare` has started. */
   const childOf = (pid: number): Promise<number> =>
     until('it has a child', () => Number(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8')) || undefined);
 
@@ -173,7 +173,7 @@ describe('the first process of a container', needs('root, for a PID namespace', 
     const args = ['--pid', '--fork', '--kill-child', process.execPath, DCACHE, 'kv', 'load', '-'];
     const { child, ended } = start('unshare', args, ['pipe', 'pipe', 'pipe']);
     const pid = await childOf(child.pid ?? 0);
-    // SIGQUIT is the last one; Node itself listens to SIGTERM before that, in vain.
+    // The handler for SIGQUIT is installed last. Node's own earlier handler for SIGTERM does not count.
     const listens = (): boolean => /^SigCgt:.*[4-7c-f]$/m.test(readFileSync(`/proc/${pid}/status`, 'utf8'));
     await until('it listens to signals', listens);
     process.kill(pid, 'SIGTERM');

@@ -93,7 +93,7 @@ scene('a node that was stopped for seconds and goes on serves no stale value', a
   scene.node(paused).signal('SIGSTOP');
   await scene.leader(...others);
   await setText(scene.client(...others), 'colour', 'blue');
-  // Until its connections are given up: when it goes on, it finds all of them broken at once.
+  // The pause lasts until its connections time out, so that it finds all of them broken when it resumes.
   await scene.until(`${paused} is missed by the others`, async () => {
     const reports = await Promise.all(others.map((id) => scene.status(id)));
     return reports.every((report) => report?.nodes.find(({ nodeId }) => nodeId === others[0])?.reachable === 2);

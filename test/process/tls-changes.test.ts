@@ -8,7 +8,7 @@ import { makeCertificates, shows } from './tls-scene.js';
 
 const ECC: ClusterShape = { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } };
 
-/** Writes until it is stopped. Resolves with how many were done; rejects when one was not. */
+/** Writes until it is stopped. Resolves with the number of writes, and rejects if one fails. */
 function writing(client: DcacheClient): () => Promise<number> {
   let isContinued = true;
   const done = (async () => {
@@ -43,7 +43,7 @@ test(
       const count = await stop();
       expect(count).toBeGreaterThan(0);
 
-      // From here on clients can use TLS, and have to when the last node wants it.
+      // From here on clients can use TLS, and they must once the last node requires it.
       scene.credentials = credentials;
       const stopSafe = writing(scene.client());
       for (const id of scene.founders) await replace(id, shows(id));

@@ -4,7 +4,7 @@ import { expect } from 'vitest';
 import type { NodeFlags } from '../support/process-cluster.js';
 import type { Scene } from './harness.js';
 
-/** Flags of a node that shows the certificate of that name. */
+/** Returns the flags of a node that presents the certificate of that name. */
 export function shows(name: string): NodeFlags {
   return { 'tls-ca': 'tls/ca.pem', 'tls-cert': `tls/${name}.pem`, 'tls-key': `tls/${name}-key.pem` };
 }

@@ -10,11 +10,11 @@ import { playScene, SCENE_TIMEOUT_MS, type Scene } from './harness.js';
 
 const SHARING = 8;
 const ALONE = 40;
-/** A killed process closes its connections; a machine that is gone leaves them open and silent. */
+/** A killed process closes its connections, whereas a failed machine leaves them open and silent. */
 const DEATHS = ['SIGKILL', 'SIGSTOP'] as const;
 const CASES = SHAPES.flatMap(([name, shape]) => DEATHS.map((signal) => [name, signal, shape] as const));
 
-/** Keys that `leader` leads, as many as clients wait for. */
+/** Returns one key of `leader` for each waiting client. */
 async function keysOf(scene: Scene, leader: string, isEcc: boolean): Promise<string[]> {
   const report = isEcc ? await untilRedundant(scene) : undefined;
   const keys: string[] = [];
@@ -30,7 +30,7 @@ function untilWaiting(scene: Scene, socket: RedisSocket, count: number): Promise
   );
 }
 
-/** Pushes again, as another element, until it is said to be done. Returns the one that is. */
+/** Pushes a new element until a push is acknowledged, and returns that element. */
 async function push(scene: Scene, socket: RedisSocket, key: string, name: string): Promise<string> {
   let attempts = 0;
   return scene.until(`${name} is pushed`, async () => {

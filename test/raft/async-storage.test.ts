@@ -9,14 +9,14 @@ function asyncNode(voters: readonly number[] = VOTERS): TestNode {
   return new TestNode(1, { voters, asyncStorageWrites: true });
 }
 
-/** Takes a Ready that has to ask for a write. */
+/** Takes a Ready, which must request a write. */
 function takeAppend(node: TestNode): StorageAppend {
   const { storageAppend } = node.raw.ready();
   if (!storageAppend) throw new Error('nothing to write');
   return storageAppend;
 }
 
-/** The append thread has done `work`; its responses to this node arrive. */
+/** Completes `work` on the append thread, and delivers its responses to this node. */
 function write(node: TestNode, work: StorageAppend): void {
   if (work.hardState) node.storage.setHardState(work.hardState);
   if (work.snapshot) node.storage.applySnapshot(work.snapshot);
@@ -156,13 +156,13 @@ describe('a response that arrives when the log has changed', () => {
     const node = asyncNode();
     node.step(append(2, 1, [1, 1]));
     const first = takeAppend(node);
-    // Another leader replaces them, and the first one, back in a later term, replaces those by the same as before.
+    // Another leader replaces the entries, and the first leader restores them in a later term.
     node.step(append(3, 2, [2, 2]));
     const second = takeAppend(node);
     node.step(append(2, 3, [1, 1]));
     const third = takeAppend(node);
-    // The writes are carried out one after the other. After the first, the store seems to show what we want, but the
-    // second will change it: the entries have to stay in memory until the third is done.
+    // The writes complete in order. After the first, the store seems to hold the right entries, but the second will
+    // change them, so they must stay in memory until the third is done.
     write(node, first);
     expect(node.core.log.unstable.hasEntries).toBe(true);
     write(node, second);

@@ -66,7 +66,7 @@ export class ChaosNode {
     return this.raw.hasReady() || this.appendWork.length > 0 || this.applyWork.length > 0;
   }
 
-  /** Does some of the work that is there; with a chance of one in `crashChance` it crashes in the middle. */
+  /** Does some of the pending work, and crashes in the middle with a probability of one in `crashChance`. */
   work(crashChance: number): void {
     if (this.config.asyncStorageWrites) this.workAsync(crashChance);
     else if (this.raw.hasReady()) this.execute(this.raw.ready(), crashChance);
@@ -144,7 +144,7 @@ export class ChaosNode {
       if (entry.type !== 'normal') this.conf = this.raw.applyConfChange(entry);
     }
     const last = entries.at(-1);
-    // A snapshot that has overtaken these entries leaves nothing to take one of.
+    // A snapshot that has overtaken these entries leaves nothing to snapshot.
     const inLog = last && last.index >= this.storage.firstIndex() && last.index <= this.storage.lastIndex();
     if (!inLog || !this.prng.chance(1, 20)) return;
     this.storage.createSnapshot(last.index, this.conf, EMPTY_BYTES);

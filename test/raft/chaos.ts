@@ -28,13 +28,13 @@ export class Chaos {
   private wire: PeerMessage[] = [];
   /** Figure 3, election safety. */
   private readonly leaderOfTerm = new Map<number, number>();
-  /** Figure 3, state machine safety: what is applied at an index is the same everywhere, for ever. */
+  /** Figure 3, state machine safety: every node applies the same entry at an index. */
   private readonly applied = new Map<number, Entry>();
   private highestApplied = 0;
   private proposals = 0;
   private reads = 0;
   private readsAnswered = 0;
-  /** What had been applied anywhere when the read was asked for. */
+  /** The highest index that any node had applied when the read was requested. */
   private readonly readFloor = new Map<string, number>();
 
   constructor(seed: number, config: Partial<RaftConfig>) {
@@ -92,7 +92,7 @@ export class Chaos {
     const message = this.wire[position];
     if (!message) return;
     const fate = lossy ? this.prng.below(20) : 19;
-    // Delivered and delivered again later, or lost, or delivered once.
+    // A message is duplicated, lost, or delivered once.
     if (fate !== 0) this.wire.splice(position, 1);
     if (fate === 1) return;
     this.node(message.to).raw.step(message);
@@ -105,8 +105,9 @@ export class Chaos {
   }
 
   /**
-   * Spares the leader, as an operator would (it hands over first). A leader that removes itself can leave behind a voter
-   * that has not heard of the commit, still needs its vote, and does not get it because the log is longer.
+   * Never removes the leader, since an operator would transfer the leadership first. A leader that removes itself can
+   * strand a voter that has not learned of the commit, still needs its vote, and is refused because the leader's log is
+   * longer.
    */
   private reconfigure(node: ChaosNode): void {
     const types: ConfChange['type'][] = ['add-voter', 'add-voter', 'add-learner', 'remove'];
@@ -144,7 +145,7 @@ export class Chaos {
     this.readsAnswered++;
   }
 
-  /** No more losses, crashes or wishes: one leader, and everybody whom it counts as a member has the same log. */
+  /** Stops all faults and requests, and checks that there is one leader and that all its members have the same log. */
   private heal(): void {
     const isSettled = (): boolean => {
       const leader = this.all.find(({ raw }) => raw.core.role === 'leader');

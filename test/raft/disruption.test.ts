@@ -52,7 +52,7 @@ describe('check quorum', () => {
     node.tick(3 * ELECTION_TICKS);
     node.receive(heartbeat(2, 1));
     expect(ticksUntilCampaign()).toBeGreaterThanOrEqual(4 * ELECTION_TICKS);
-    // Another leader's silence begins anew, and what was long ago is forgotten.
+    // The timeout restarts for a new leader, and old suspicions are forgotten.
     for (let ticks = 0; ticks < 400 * ELECTION_TICKS; ticks += 2) {
       node.tick(2);
       node.receive(heartbeat(3, 2));

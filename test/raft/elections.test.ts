@@ -44,7 +44,7 @@ describe.each([false, true])('with pre-vote %s', (preVote) => {
       new TestNode(5, { voters, preVote, term: 2, vote: 3 }),
     ];
     const network = new Network(nodes);
-    // The first attempt tells node 1 of term 2, the second one succeeds.
+    // The first attempt informs node 1 of term 2, and the second succeeds.
     network.campaign(1);
     expect(network.node(1).role).toBe('follower');
     expect(network.node(1).term).toBe(2);

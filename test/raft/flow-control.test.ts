@@ -4,7 +4,7 @@ import { entryBytes } from '../../src/raft/entry-size.js';
 import { Network } from './network.js';
 import { accepted, entry, ofType, TestNode, type NodeOptions } from './test-node.js';
 
-/** A leader of two whose follower is known to have everything. */
+/** Returns the leader of two nodes, whose follower has acknowledged everything. */
 function leader(options: NodeOptions = {}): TestNode {
   return new TestNode(1, { voters: [1, 2], ...options }).becomeLeader();
 }
@@ -24,7 +24,7 @@ describe('the window of messages in flight', () => {
     const node = leader({ maxInflightAppends: 3 });
     for (let i = 0; i < 6; i++) node.propose('x');
     node.settle();
-    // Index 1 opened the term; 2, 3 and 4 are under way; the acknowledgement of 2 was lost.
+    // Index 1 opened the term; 2, 3 and 4 are in flight; the acknowledgement of 2 was lost.
     const sent = ofType(node.receive(accepted(2, 1, 3)), 'append').filter(({ entries }) => entries.length > 0);
     expect(sent.map(({ prevIndex, entries }) => [prevIndex, entries.length])).toEqual([[4, 3]]);
     expect(progressOf(node, 2)?.inflight).toBe(2);

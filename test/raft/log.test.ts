@@ -10,7 +10,7 @@ import { entry } from './test-node.js';
 
 const ALL = Number.MAX_SAFE_INTEGER;
 
-/** What the log should be: all its entries since the beginning, and how much of them is compacted. */
+/** The expected log: all its entries since the beginning, and how many of them are compacted. */
 interface Model {
   entries: Entry[];
   compacted: number;
@@ -56,7 +56,7 @@ class Subject {
       case 'write': {
         const entries = this.writes.shift() ?? [];
         this.storage.append(entries);
-        // In the order of the writes, and only for the last one is it certain that nothing else is on its way.
+        // Writes complete in order, and only the last one is certain to have none in flight after it.
         const last = entries.at(-1);
         if (last && this.writes.length === 0) log.unstable.stableTo(last.index, last.term);
         return;
@@ -105,7 +105,7 @@ describe('where another log may match', () => {
     [8, 3, { index: 5, term: 2 }],
     [7, 4, { index: 7, term: 4 }],
     [3, 2, { index: 3, term: 2 }],
-    // What is compacted may match: nobody knows.
+    // Compacted entries may or may not match.
     [8, 1, { index: 2, term: 0 }],
     [2, 1, { index: 2, term: 0 }],
     [12, 1, { index: 12, term: 0 }],

@@ -189,7 +189,7 @@ describe('a new member', () => {
     const forgetful = new TestNode(3, { voters: VOTERS });
     const refusal = forgetful.step({ type: 'heartbeat', from: 1, term: 1, commit: 2, readCounter: 0 });
     expect(refusal).toBe('beyond-log');
-    // The first members of this group stand in no entry; a new one hears of them from a snapshot.
+    // The initial members of this group are in no entry, so a new member learns them from a snapshot.
     network.node(1).compact();
     const successor = new TestNode(4);
     const next = new Network([network.node(1), network.node(2), successor]);

@@ -49,7 +49,7 @@ export class MemoryRaftLog implements RaftLog {
   readonly location = 'in memory';
   private state: StoredState;
 
-  /** @param state what `stored` of an earlier life returned; empty for a fresh log */
+  /** @param state The result of `stored` from an earlier incarnation, or empty for a new log. */
   constructor(state: StoredState = EMPTY_STATE) {
     this.state = state;
   }

@@ -83,7 +83,7 @@ const confState = fc.record({
 const entryType = fc.constantFrom<Entry['type']>('normal', 'normal', 'conf-change', 'conf-change-v2');
 const is = <T extends string>(type: T) => fc.constant(type);
 
-/** Entries that continue prevIndex, as a peer that is merely confused would send them. */
+/** Generates entries that continue prevIndex, as a confused but well-behaved peer would send them. */
 const append = fc
   .record({
     ...envelope,

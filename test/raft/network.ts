@@ -2,7 +2,7 @@
 import type { PeerMessage } from '../../src/raft/messages.js';
 import { TestNode, type NodeOptions } from './test-node.js';
 
-/** A guard against a group that never comes to rest. */
+/** A guard against a group that never becomes idle. */
 const MAX_DELIVERIES = 100_000;
 
 export class Network {
@@ -31,7 +31,7 @@ export class Network {
     return [...this.nodes.values()].filter(({ role }) => role === 'leader').map(({ id }) => id);
   }
 
-  /** Both directions. */
+  /** Cuts both directions. */
   cut(a: number, b: number): void {
     this.cutWires.add(`${a}>${b}`).add(`${b}>${a}`);
   }
@@ -49,7 +49,7 @@ export class Network {
     this.dropped = () => false;
   }
 
-  /** Delivers until nothing is under way and nothing left to do. */
+  /** Delivers messages until none is in flight and no node has work. */
   settle(): void {
     for (let deliveries = 0; deliveries < MAX_DELIVERIES; deliveries++) {
       this.collect();
@@ -79,7 +79,7 @@ export class Network {
     this.settle();
   }
 
-  /** Node `id` alone sees time pass; the messages that it sends are delivered after each tick. */
+  /** Ticks only node `id`, and delivers its messages after each tick. */
   tick(id: number, times = 1): void {
     for (let i = 0; i < times; i++) {
       this.node(id).tick();

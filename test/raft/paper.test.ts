@@ -257,7 +257,7 @@ describe('5.3 log replication', () => {
     expect(node.logTerms).toEqual(log);
   });
 
-  // Figure 7: what a follower's log may look like when the leader at the top comes to power.
+  // Figure 7 shows the possible follower logs when the leader at the top is elected.
   const leaderLog = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6];
   it.each([
     ['a', [1, 1, 1, 4, 4, 5, 5, 6, 6]],

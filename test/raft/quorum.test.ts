@@ -19,7 +19,7 @@ function plainMajorityIndex(voters: readonly number[], acknowledged: (id: number
   return Math.max(0, ...voters.map(acknowledged).filter(reached));
 }
 
-/** Won if it is won however the missing votes turn out, lost if it is lost however they do. */
+/** An election is won or lost only if the missing votes cannot change the result. */
 function plainMajorityVote(voters: readonly number[], vote: (id: number) => boolean | undefined): string {
   if (voters.length === 0) return 'won';
   const worst = voters.filter((id) => vote(id) === true).length * 2 > voters.length;

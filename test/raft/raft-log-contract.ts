@@ -11,9 +11,9 @@ import { EMPTY_CONF_STATE, type Entry, type Snapshot } from '../../src/raft/type
 /** A disk with one log on it. */
 export interface LogDisk {
   open(): Promise<RaftLog>;
-  /** Ends the use of the log that was opened last; what is durable stays. */
+  /** Closes the log that was opened last. Durable data stays. */
   close(): Promise<void>;
-  /** Removes what is left. */
+  /** Removes all data. */
   destroy(): Promise<void>;
 }
 
@@ -66,7 +66,7 @@ export function describeRaftLog(name: string, newDisk: () => LogDisk): void {
       await disk.destroy();
     });
 
-    /** Holds before and after the log is opened again. */
+    /** Checks a condition before and after the log is reopened. */
     async function durably(check: (log: RaftLog) => void): Promise<void> {
       check(log);
       await disk.close();

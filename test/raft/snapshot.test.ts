@@ -18,7 +18,7 @@ const snapshotAt = (index: number, term: number, confState = conf(VOTERS)): Snap
 });
 const send = (snapshot: Snapshot, term = 5) => ({ type: 'snapshot', from: 2, term, snapshot }) as const;
 
-/** A leader that follower 2, which has nothing, needs a snapshot of. */
+/** Returns a leader whose empty follower 2 needs a snapshot. */
 function leaderWithSnapshotUnderWay(): TestNode {
   const leader = new TestNode(1, { voters: [1, 2, 3], log: [1, 1, 1], commit: 3 }).becomeLeader({ commit: false });
   leader.receive(accepted(3, 2, 4));
@@ -193,7 +193,7 @@ describe('a group', () => {
     const network = new Network([
       new TestNode(1, { voters }),
       new TestNode(2, { voters }),
-      // Knows nobody yet.
+      // It knows no member yet.
       new TestNode(3),
     ]);
     network.campaign(1);

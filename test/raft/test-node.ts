@@ -29,11 +29,11 @@ export class TestNode {
   readonly id: number;
   readonly storage: MemoryStorage;
   raw: RawNode;
-  /** Everything that was applied since the start, over restarts. */
+  /** Everything that was applied since the start, across restarts. */
   readonly applied: Entry[] = [];
   readonly readStates: ReadState[] = [];
   conf: ConfState;
-  /** Messages that came out and were not taken yet. */
+  /** The outgoing messages that the test has not consumed yet. */
   private outbox: PeerMessage[] = [];
   private readonly options: Partial<RaftConfig>;
 
@@ -98,14 +98,14 @@ export class TestNode {
     return entries;
   }
 
-  /** What was applied and is no empty entry, as text. */
+  /** Returns the applied non-empty entries, as text. */
   get appliedText(): readonly string[] {
     return this.applied
       .filter(({ type, data }) => type === 'normal' && data.length > 0)
       .map(({ data }) => Buffer.from(data).toString());
   }
 
-  /** Carries out one Ready. */
+  /** Processes one Ready. */
   handleReady(): Ready {
     const ready = this.raw.ready();
     if (ready.hardState) this.storage.setHardState(ready.hardState);
@@ -126,7 +126,7 @@ export class TestNode {
     if (committed.type !== 'normal') this.conf = this.raw.applyConfChange(committed);
   }
 
-  /** Carries out all there is to do and gives the messages that came out since the last time. */
+  /** Processes all pending work, and returns the messages since the last call. */
   settle(): readonly PeerMessage[] {
     while (this.raw.hasReady()) this.handleReady();
     const messages = this.outbox;
@@ -134,13 +134,13 @@ export class TestNode {
     return messages;
   }
 
-  /** Takes `message` in, addressed to this node, and gives what comes out. */
+  /** Delivers `message` to this node, and returns the resulting messages. */
   receive(message: WithoutTo<PeerMessage>): readonly PeerMessage[] {
     this.step(message);
     return this.settle();
   }
 
-  /** Takes `message` in, addressed to this node, and gives the reason if it had no effect. */
+  /** Delivers `message` to this node, and returns the reason if it had no effect. */
   step(message: WithoutTo<PeerMessage>): Refusal | undefined {
     return this.raw.step({ ...message, to: this.id });
   }
@@ -163,7 +163,7 @@ export class TestNode {
     return this.raw.proposeConfChange(autoChange(...changes));
   }
 
-  /** Wins an election of the configured voters, whose votes it is given, and commits its first entry if `commit`. */
+  /** Wins an election with the votes of the configured voters, and commits its first entry if `commit` is set. */
   becomeLeader({ commit = true }: { readonly commit?: boolean } = {}): this {
     this.raw.campaign();
     this.settle();
@@ -195,7 +195,7 @@ export function autoChange(...changes: readonly ConfChange[]): ConfChangeV2 {
   return { transition: 'auto', changes, context: EMPTY_BYTES };
 }
 
-/** Those of one type. */
+/** Filters messages by type. */
 export function ofType<T extends PeerMessage['type']>(
   messages: readonly PeerMessage[],
   type: T,

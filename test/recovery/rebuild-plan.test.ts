@@ -22,7 +22,7 @@ const K = 3;
 const M = 2;
 const codec = new ErasureCodec(erasureCode(K, M), loopKernel);
 
-/** Segment `checksum` of a position: its checksum names it, and says what its bytes are. */
+/** Returns a segment of a position. Its checksum identifies it and determines its bytes. */
 const named = (position: number, checksum = position + 1): NamedSegment => ({ position, checksum });
 const bytesOf = ({ position, checksum }: NamedSegment): Uint8Array =>
   at(randomShards(1_000 * position + checksum, 1, SHARD_BYTES), 0);
@@ -38,7 +38,7 @@ const plansFor = (wanted: NamedSegment, offers: Offers): RebuildPlan[] => [
   ...planRebuilds(wanted, offers, (pattern) => codec.determines(pattern)),
 ];
 
-/** What the codec makes of a plan. */
+/** Executes a plan with the codec. */
 function execute(plan: RebuildPlan, wanted: NamedSegment): Uint8Array {
   if (plan.type === 'copy') return bytesOf(wanted);
   const target = new Uint8Array(SHARD_BYTES);

@@ -6,7 +6,7 @@ import { applyAll, life, newMap } from '../cluster/some-maps.js';
 const MAP = newMap(2, 1);
 const out = (group: number) => ({ type: 'remove', group, epoch: 1, member: life(3) }) as const;
 const joins = (group: number) => ({ type: 'join', group, epoch: 2, member: life(3), replaces: 0 }) as const;
-/** n3 is out of groups 0 and 1, and learns in 0. */
+/** n3 has left groups 0 and 1, and is a learner in group 0. */
 const REFILLING = applyAll(MAP, [out(0), out(1), joins(0)]);
 const NO_GOALS: ReadonlyMap<string, EntryGoal> = new Map();
 

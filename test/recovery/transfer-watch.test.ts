@@ -14,7 +14,7 @@ const progress = (doneBytes: number, changed: Partial<TransferProgress> = {}): T
   ...changed,
 });
 
-/** All in sync, but for groups in which n3 learns. */
+/** All members are in sync, except in the groups where n3 is a learner. */
 function mapWith(learning: readonly number[]): ClusterMap {
   const map = newMap(2, 1);
   const groups = map.groups.map((group) => {

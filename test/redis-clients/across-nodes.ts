@@ -32,7 +32,7 @@ export function testAcrossNodes(cluster: () => ProcessCluster): void {
     return socket;
   }
 
-  /** Resolves with what gives channel and text of the next message. */
+  /** Resolves with a function that returns the channel and text of the next message. */
   async function listen(letters: string): Promise<() => Promise<string>> {
     expect(await (await connect('n2')).ask('CONFIG', 'SET', SETTING, letters)).toBe('+OK\r\n');
     const listener = await connect('n3', 'redisCluster');
@@ -125,7 +125,7 @@ export function testAcrossNodes(cluster: () => ProcessCluster): void {
     expect(wordsOf(await (await connect('n2')).ask('HELLO', '3')).join(' ')).toContain('server redis version 7.4.0');
   });
 
-  // It is no package of npm. PYTHON may name a Python that has it.
+  // redis-py is not an npm package. PYTHON may name an interpreter that has it.
   test(
     'redis-py keeps what it reads, until it changes at another node',
     needs('redis-py 5.1 or later (PYTHON)', HAS_CACHING_PYTHON),

@@ -84,7 +84,7 @@ test('a client that leaves in the middle of its requests and answers is no loss'
 });
 
 test('10,000 connections may be idle while another is served', async () => {
-  // Fewer where this machine lets a process have fewer files.
+  // There are fewer connections if the machine has a lower limit of open files.
   const { userLimits } = process.report.getReport() as { userLimits: { open_files: { soft: number | 'unlimited' } } };
   const files = userLimits.open_files.soft;
   const count = Math.min(10_000, files === 'unlimited' ? Infinity : files - 1_000);

@@ -18,12 +18,12 @@ beforeAll(async () => {
 });
 afterAll(() => cluster?.stop());
 
-/** As rate limiters have them. */
+/** A typical rate limiter script. */
 const HIT = `local hits = redis.call('INCRBY', KEYS[1], ARGV[1])
 if redis.call('PTTL', KEYS[1]) < 0 then redis.call('PEXPIRE', KEYS[1], 60000) end
 return {hits, redis.call('TTL', KEYS[1]) > 0 and 'ends' or 'stays'}`;
 
-/** A client that is left behind by a test that fails does not come back. */
+/** A client that a failed test leaves behind does not reconnect. */
 const retryStrategy = (): null => null;
 const reconnectStrategy = false;
 

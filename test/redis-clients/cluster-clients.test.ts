@@ -27,7 +27,7 @@ function viaIoredis(Cluster: typeof Cluster5): Open {
   return async (address) => {
     const [host = '', port = ''] = address.split(':');
     const client = new Cluster([{ host, port: Number(port) }], { lazyConnect: true, clusterRetryStrategy: () => 100 });
-    client.on('error', () => undefined); // requests fail by themselves
+    client.on('error', () => undefined); // The requests report their own failures.
     await client.connect();
     return {
       set: (key, value) => client.set(key, value),
@@ -57,16 +57,16 @@ const CLIENTS: readonly [string, Open][] = [
   ['node-redis 6', viaNodeRedis(createCluster6 as unknown as typeof createCluster5)],
 ];
 
-/** By itself, node-redis 5 keeps to a node that has died, with Redis too. */
+/** By default, node-redis 5 keeps using a dead node, with Redis too. */
 const LEARNS_ANEW = (name: string): boolean => name !== 'node-redis 5';
 
-/** A request for a node that is gone may wait for it for ever. */
+/** A request for a dead node may wait forever. */
 function patiently(answers: Promise<unknown[]>): Promise<unknown[]> {
   const given = new Promise<unknown[]>((resolve) => setTimeout(() => resolve([]), MAX_WAIT_MS).unref());
   return Promise.race([answers.catch(() => []), given]);
 }
 
-/** Asks each node how many keys it has, as cluster clients and tools do: both ways give the same. */
+/** Counts the keys of each node in the two ways that cluster clients and tools use, which must agree. */
 async function sizes(scene: Scene, ids: readonly string[]): Promise<number[]> {
   return Promise.all(
     ids.map(async (id) => {

@@ -15,7 +15,7 @@ const LANES_PER_CLIENT = 4;
 const COUNTERS = 5;
 const LISTS = 12;
 
-/** Increments that go on until they are stopped, and what was said of them. */
+/** Increments a key until it is stopped, and counts the outcomes. */
 class Counting {
   done = 0;
   unknown = 0;
@@ -45,13 +45,16 @@ class Counting {
   }
 }
 
-/** A node whose death sets off the most: it leads, and in ecc mode its partitions as well. */
+/** Returns the node whose failure triggers the most work: the Raft leader, which in ecc mode also leads partitions. */
 async function victimOf(scene: Scene, isEcc: boolean): Promise<string> {
   if (isEcc) await untilRedundant(scene);
   return scene.leader();
 }
 
-/** Has a client wait for each of so many lists that any node leads some. Resolves with what pushes to them, and expects all to be served. */
+/**
+ * Blocks a client on each of enough lists that every node leads some. Resolves with a function that pushes to them and
+ * expects all clients to be served.
+ */
 async function waitAt(scene: Scene, id: string): Promise<() => Promise<void>> {
   const open = (): Promise<RedisSocket> => RedisSocket.open(scene.planOf(id).redis);
   const [pusher, ...workers] = await Promise.all([open(), ...Array.from({ length: LISTS }, open)]);
@@ -71,7 +74,7 @@ test.each(SHAPES)('in %s', { timeout: SCENE_TIMEOUT_MS }, async (_, shape) => {
   await playScene(async (scene) => {
     await scene.startAll();
     const victim = await victimOf(scene, shape.mode === 'ecc');
-    // With its defaults a client sends a write again whose connection is lost: those of the victim must not.
+    // By default a client resends a write after a lost connection, which the victim's clients must not do.
     const once = { autoResendUnfulfilledCommands: false, retryStrategy: () => null };
     const survivors = scene.founders.filter((id) => id !== victim);
     const [first = expect.fail('somebody is left'), ...others] = [
@@ -89,7 +92,7 @@ test.each(SHAPES)('in %s', { timeout: SCENE_TIMEOUT_MS }, async (_, shape) => {
       const atLeast = counting.done + 100;
       await scene.until('increments go on', () => counting.done >= atLeast);
       await counting.stop();
-      // The client of the library waits where a busy machine loses one more node for a moment.
+      // The library's client waits if a busy machine briefly loses another node.
       const reader = scene.client(...survivors);
       await load.settle(reader);
       await serveWaiting();

@@ -21,7 +21,7 @@ const ARGS = ['x', '10', '\xff'];
 let servers: RedisServers | undefined;
 let socket: RedisSocket;
 
-/** What Redis answers, with nothing in it before. */
+/** Returns the reply of an empty Redis. */
 async function ofRedis(text: string): Promise<string> {
   await socket.ask('FLUSHALL');
   return socket.ask('EVAL', text, '2', 'a', 'b', ...ARGS.map((arg) => Buffer.from(arg, 'latin1')));
@@ -51,7 +51,7 @@ const someFormat = fc
   )
   .map((parts) => JSON.stringify(`%${parts.join('')}`));
 
-/** As Lua writes them. */
+/** Numbers as Lua source text. */
 const someBytes = fc
   .array(fc.oneof(fc.nat(255), fc.constantFrom(0x81, 0x92, 0xa2, 0xca, 0xcf, 0xd9, 0xdc)), { maxLength: 12 })
   .map((bytes) => `"${bytes.map((byte) => `\\${String(byte).padStart(3, '0')}`).join('')}"`);
@@ -64,7 +64,7 @@ const someStruct = fc
   )
   .map((letters) => letters.join(''));
 
-/** Scripts that say what they have come to in text. */
+/** Generates scripts that return their result as text. */
 const someScript = fc.oneof(
   fc
     .tuple(someNumber, fc.constantFrom('+', '-', '*', '/', '%', '^', '..'), someNumber)

@@ -11,7 +11,7 @@ export class RedisCache implements LoadClient {
   constructor(address: string, options: RedisOptions = {}) {
     const [host = '', port = ''] = address.split(':');
     this.redis = new Redis({ host, port: Number(port), ...options });
-    this.redis.on('error', () => undefined); // requests fail by themselves
+    this.redis.on('error', () => undefined); // The requests report their own failures.
   }
 
   set(key: string, value: string): Promise<unknown> {

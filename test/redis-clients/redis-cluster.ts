@@ -2,18 +2,18 @@
 import { UNHURRIED } from '../kv-conformance/processes.js';
 import { ProcessCluster, type ClusterShape } from '../support/process-cluster.js';
 
-/** Small ones of both modes; not every node has every key, so that some requests are forwarded. */
+/** Small clusters of both modes. Not every node has every key, so some requests are forwarded. */
 export const SHAPES: readonly [name: string, shape: ClusterShape][] = [
   ['raft mode', { mode: 'raft', nodes: 3 }],
   ['ecc mode', { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } }],
 ];
 
-/** A cluster whose answers matter, and not how soon a failure is noticed. */
+/** Starts a cluster for tests of replies, which do not depend on fast failure detection. */
 export function startUnhurried(shape: ClusterShape): Promise<ProcessCluster> {
   return ProcessCluster.start(shape, UNHURRIED[shape.mode]);
 }
 
-/** A follower of Raft, as a client that knows nothing may find. */
+/** Returns a Raft follower, which a client without topology may connect to. */
 export async function someFollower(cluster: ProcessCluster): Promise<string> {
   const leader = await cluster.leader();
   return cluster.founders.find((id) => id !== leader) ?? leader;

@@ -47,7 +47,7 @@ const SCRIPTS = Object.entries({
 
 test('the scripts have every command', () => {
   const asked = new Set(SCRIPTS.flatMap(([, lines]) => lines.map(([line]) => line.split(' ')[0]?.toLowerCase())));
-  // Says goodbye, or much that differs from node to node: tests of their own.
+  // These commands close the connection or have node-specific replies, and are tested separately.
   const others = ['quit', 'info', 'command', 'monitor', 'time'];
   for (const { name, group } of COMMANDS.values()) if (group === 'pubsub') others.push(name);
   expect([...COMMANDS.keys()].filter((name) => !asked.has(name) && !others.includes(name))).toEqual([]);

@@ -16,9 +16,9 @@ const SHAPES: readonly ClusterShape[] = [
   { mode: 'raft', nodes: 3 },
 ];
 const HOUR_MS = 3_600_000;
-/** Travels in pieces. */
+/** A value that is large enough to be sent in pieces. */
 const LARGE = 'large '.repeat(500_000);
-/** Private ones, and what is called elsewhere: publishing and near caches depend on the release, and are tested below. */
+/** The private methods, and those that depend on the release (publishing and near caches), which are tested below. */
 const NOT_ASKED = ['constructor', 'encode', 'decode', 'publish', 'subscribe', 'nearStatistics'];
 
 async function listOf<T>(items: AsyncIterable<T>): Promise<T[]> {
@@ -27,7 +27,7 @@ async function listOf<T>(items: AsyncIterable<T>): Promise<T[]> {
   return list;
 }
 
-/** Every method on an empty cache. */
+/** Calls every method on an empty cache. */
 async function useText(client: DcacheClient): Promise<void> {
   const onLoss = (): void => undefined;
   client.on('loss', onLoss);
@@ -69,7 +69,7 @@ async function useText(client: DcacheClient): Promise<void> {
   await client.close();
 }
 
-/** What came with release 0.2.0. Nodes of 0.1.0 refuse it, and do no part of it. */
+/** Calls the methods that release 0.2.0 added. Nodes of 0.1.0 refuse them without any effect. */
 async function askNewer(client: DcacheClient, areRefused: boolean): Promise<string[]> {
   await client.set('old', '1');
   const asked = {
@@ -94,7 +94,10 @@ async function askNewer(client: DcacheClient, areRefused: boolean): Promise<stri
   return Object.keys(asked);
 }
 
-/** Fails when a method of the client has not been called. @param newer what becomes of requests that release 0.1.0 does not know */
+/**
+ * Fails if a method of the client has not been called.
+ * @param newer The expected outcome of requests that release 0.1.0 does not know.
+ */
 async function useLibrary(
   { DcacheClient: Client, bufferCodec }: Library,
   endpoints: string[],

@@ -18,7 +18,7 @@ import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { MAX_WAIT_MS } from '../support/until.js';
 
 const ROOT = join(import.meta.dirname, '../..');
-/** Only base of src/: these tests are about the commands, and compile a dozen times. */
+/** Only src/base is copied, because these tests are about the commands and compile a dozen times. */
 const COPIED = [
   'bin',
   'deploy',

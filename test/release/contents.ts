@@ -20,7 +20,7 @@ interface Entry {
 
 export interface Dump {
   readonly atMs: number;
-  /** By key. */
+  /** Dumps the cluster, by key. */
   readonly entries: ReadonlyMap<string, Entry>;
 }
 
@@ -39,7 +39,7 @@ export async function dump(scene: ReleaseScene): Promise<Dump> {
   };
 }
 
-/** The same entries; lifetimes have gone on. */
+/** Checks that the entries are the same, allowing for elapsed TTLs. */
 export function expectSame(now: Dump, then: Dump): void {
   expect(now.entries.size).toBe(then.entries.size);
   for (const [key, { ttlMs, endsAtMs: _then, dumpedMs: _copyThen, ...entry }] of then.entries) {
@@ -54,7 +54,7 @@ export function expectSame(now: Dump, then: Dump): void {
   }
 }
 
-/** Entries of every kind, in snapshots and in the log behind them. */
+/** Writes entries of every kind, both in snapshots and in the log after them. */
 export async function fill(scene: ReleaseScene): Promise<void> {
   const client = scene.client();
   const names = Array.from({ length: 3_000 }, (_, i) => `key ${i}`);

@@ -31,7 +31,7 @@ describe.each(RELEASES)('of $release', (old) => {
       });
       const users = await scene.cli(['user', 'list', '--json']);
       expect(JSON.parse(users.stdout)).toMatchObject({ users: [{ name: 'default', role: 'admin' }] });
-      // By then the log begins behind the command that has made the user.
+      // By then the log has been compacted past the command that created the user.
       await scene.client().mset(Array.from({ length: 5_000 }, (_, i) => [`key ${i}`, 'x'.repeat(100)]));
       await stopAll();
 

@@ -29,11 +29,11 @@ export async function packedFiles(source = ROOT): Promise<readonly string[]> {
   return paths;
 }
 
-/** Nothing in here holds the event loop for long: clients of the test go on meanwhile. */
+/** No method blocks the event loop for long, because the test's clients keep running. */
 export class Installation {
   readonly folder: string;
 
-  /** @param folder does not exist yet */
+  /** @param folder Must not exist yet. */
   constructor(folder: string) {
     this.folder = folder;
     mkdirSync(folder, { recursive: true });
@@ -44,14 +44,17 @@ export class Installation {
     return join(this.folder, 'bin/dcache');
   }
 
-  /** Replaces what is installed. @param source folder of a release; this build if left out */
+  /**
+   * Replaces the installed package.
+   * @param source The directory of a release. The default is this build.
+   */
   async install(source = ROOT): Promise<void> {
     const paths = await packedFiles(source);
     await this.remove();
     await Promise.all(paths.map((path) => cp(join(source, path), join(this.folder, path))));
   }
 
-  /** The files of the package are gone, and those that it needs are not. */
+  /** Removes the files of the package, but not its dependencies. */
   async remove(): Promise<void> {
     const names = (await readdir(this.folder)).filter((name) => name !== 'node_modules');
     await Promise.all(names.map((name) => rm(join(this.folder, name), { recursive: true })));

@@ -31,7 +31,7 @@ interface Outcome {
   readonly output: string;
 }
 
-/** A folder of a program that needs dcache. */
+/** The directory of an application that depends on dcache. */
 class Project {
   readonly folder: string;
 
@@ -45,7 +45,7 @@ class Project {
     writeFileSync(join(this.folder, path), text);
   }
 
-  /** Tools of the clone, which the project has installed as well. */
+  /** Links development tools of the clone into the project. */
   borrow(...names: string[]): void {
     for (const name of names) {
       if (existsSync(join(this.folder, 'node_modules', name))) continue;
@@ -58,7 +58,7 @@ class Project {
     return this.run(npmScript, ...args, ...NPM);
   }
 
-  /** A script of Node. */
+  /** Runs a script with Node. */
   async run(script: string, ...args: string[]): Promise<Outcome> {
     // npm may need them for its registry.
     const env = { NODE_EXTRA_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS ?? '' };
@@ -79,9 +79,9 @@ class Project {
 let apart: string;
 let npmScript: string;
 let packed: string;
-/** Has the packed file, for whoever changes nothing about that. */
+/** A project with the packed file installed, shared by the tests that do not modify it. */
 let installed: Project;
-/** Of a node of it. */
+/** Returns the flags of a node of the installed package. */
 let address: string;
 const nodes: Child[] = [];
 
@@ -104,7 +104,10 @@ afterAll(async () => {
   rmSync(apart, { recursive: true, force: true });
 });
 
-/** A node of the installed package that has the value cherry for the key fruit. @returns its address */
+/**
+ * Starts a node of the installed package, and sets the key fruit to cherry.
+ * @returns Its address.
+ */
 async function startNode(project: Project): Promise<string> {
   const [client, control] = await freePorts(2);
   const address = `127.0.0.1:${client}`;
@@ -133,10 +136,16 @@ const CLIENT = (address: string): string => `
   const client = new DcacheClient({ endpoints: ['${address}'] });
   client.get('fruit').then((value) => { console.log(value); return client.close(); });`;
 
-/** What a build needs beside the packages of a program; npm installs all there are, which for the tools of the tests takes minutes. */
+/**
+ * The development dependencies that a build needs. npm would install all of them, which takes minutes for the test
+ * tools.
+ */
 const BUILD_TOOLS = ['@types/cli-progress', '@types/node', 'esbuild', 'typescript7', 'uplot'];
 
-/** A repository of this project in which only those are named, and nothing that has to be compiled: the packed file has that as well. */
+/**
+ * Creates a repository of this project that lists only those dependencies, and no addon that has to be compiled. The
+ * packed file covers the addon.
+ */
 async function repository(): Promise<string> {
   const folder = join(apart, 'repository');
   const git = async (...args: string[]): Promise<void> => void (await promisify(execFile)('git', args));
@@ -173,7 +182,7 @@ describe('installed from', () => {
 
   test('a git address with install scripts blocked, it says what to do', async () => {
     const project = new Project('blocked');
-    // What npm leaves then: the files of the package but for those that a build makes.
+    // npm then leaves the files of the package, without the build output.
     const files = join(project.folder, 'node_modules/dcache');
     cpSync(join(installed.folder, 'node_modules/dcache'), files, { recursive: true });
     for (const made of ['bundle', 'dist']) rmSync(join(files, made), { recursive: true });

@@ -57,7 +57,9 @@ export class ReleaseScene extends Scene {
     }
   }
 
-  /** The same where nodes run an earlier release, whose /readyz may say less: the command looks at all of them. */
+  /**
+   * Waits for readiness while nodes run an earlier release, whose /readyz may check less. The command checks all nodes.
+   */
   async untilWhole(): Promise<void> {
     const { exitCode, stdout, stderr } = await this.cli(['cluster', 'recover', '--wait', '3m']);
     if (exitCode !== 0) throw new Error(`the cluster is not whole again: ${stdout}${stderr}`);
@@ -79,7 +81,10 @@ export class ReleaseScene extends Scene {
     await Promise.all(this.founders.map((id) => this.node(id).kill()));
   }
 
-  /** What an operator does: stop a node in order, and start another program on its data folder and addresses. */
+  /**
+   * Replaces a node as an operator does: stops it gracefully, and starts another program on its data directory and
+   * addresses.
+   */
   async replace(id: string, program: Program): Promise<void> {
     const node = this.node(id);
     node.signal('SIGTERM');
@@ -89,7 +94,7 @@ export class ReleaseScene extends Scene {
   }
 }
 
-/** Plays a scene and ends all of its processes, whatever happened. */
+/** Runs a scene, and stops all its processes whatever the outcome. */
 export async function withRelease(
   old: Release,
   shape: ClusterShape,

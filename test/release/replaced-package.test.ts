@@ -20,7 +20,7 @@ beforeAll(takeDefaultPorts);
 const KEYS = Array.from({ length: 2_000 }, (_, i) => `kept ${i}`);
 const VALUES = KEYS.map((key) => `${key} `.repeat(100));
 
-/** `dcache cluster start`, of this build unless another one is named, with values in it. */
+/** Runs `dcache cluster start`, by default of this build, and writes values. */
 async function startInstalled(
   scene: ReleaseScene,
   source?: string,

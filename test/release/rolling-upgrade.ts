@@ -15,7 +15,7 @@ interface VersionReport {
   readonly heldBackBy: readonly string[];
 }
 
-/** As scripts of operators read it. */
+/** Reads the cluster version as an operator's script would. */
 async function versionOf(scene: ReleaseScene, asked: string): Promise<VersionReport> {
   return scene.until('the status answers', async () => {
     const answer = await scene.cli(['cluster', 'status', '--json', '--endpoints', scene.planOf(asked).client]);
@@ -23,7 +23,10 @@ async function versionOf(scene: ReleaseScene, asked: string): Promise<VersionRep
   });
 }
 
-/** The node is stopped, and the earlier release refused in its place: as a peer, and by the data folder. */
+/**
+ * Stops the node, and checks that the earlier release is refused instead of it, both by its peers and by the data
+ * directory.
+ */
 async function expectRefusal(scene: ReleaseScene, id: string, { release }: Release): Promise<void> {
   const node = scene.node(id);
   node.signal('SIGTERM');
@@ -45,7 +48,7 @@ async function expectRefusal(scene: ReleaseScene, id: string, { release }: Relea
   await scene.untilReady(id);
 }
 
-/** What the first release does not know is made of what it does; what cannot be is refused. */
+/** Checks that requests which the first release lacks are emulated, or refused if they cannot be. */
 async function useNewCommands(scene: ReleaseScene, id: string, isMixed: boolean): Promise<void> {
   const socket = await RedisSocket.open(scene.planOf(id).redis);
   try {
@@ -68,7 +71,10 @@ async function useNewCommands(scene: ReleaseScene, id: string, isMixed: boolean)
   }
 }
 
-/** Nodes are named in the order in which they are replaced; the last but one goes back once, while the last still allows that. */
+/**
+ * Nodes are named in the order of their replacement. The second to last is rolled back once, while the last one still
+ * allows that.
+ */
 async function upgrade(scene: ReleaseScene, old: Release, { mode }: ClusterShape): Promise<void> {
   const { founders } = scene;
   const [beforeLast = '', last = ''] = founders.slice(-2);

@@ -22,7 +22,7 @@ async function surfaceFrom(release: Release, shape: ClusterShape, program: Progr
   return surface;
 }
 
-// What earlier ones show was there in the last one.
+// The last release has everything that earlier ones had.
 describe.each(RELEASES.slice(-1))('from $release', (old) => {
   test.each(SHAPES)('$mode mode: all exit codes, --json fields, HTTP routes and metrics still exist', async (shape) => {
     const before = await surfaceFrom(old, shape, 'old release');

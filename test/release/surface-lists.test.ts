@@ -22,7 +22,7 @@ function missing(then: Iterable<string>, now: Iterable<string>): string[] {
 /** A module of the earlier release, by its path in src/. */
 const moduleOf = <T>(folder: string, path: string): Promise<T> => import(join(folder, 'dist', path)) as Promise<T>;
 
-/** A line for everything that can be typed. */
+/** Returns a line for every command, argument and flag. */
 function commandLines({ commands }: Manifest): string[] {
   return Object.entries(commands).flatMap(([id, { aliases, args, flags }]) => [
     id,
@@ -37,7 +37,7 @@ function commandLines({ commands }: Manifest): string[] {
   ]);
 }
 
-/** Arguments that have to be given: a new one would break old calls. */
+/** Returns the required arguments. A new one would break existing calls. */
 function requirements({ commands }: Manifest, among: Manifest): string[] {
   return Object.entries(commands).flatMap(([id, { args }]) =>
     Object.entries(args).flatMap(([name, { required }]) =>
@@ -58,7 +58,7 @@ function variables(folder: string): Set<string> {
   return new Set([...texts.flatMap((text) => text.match(/\bDCACHE_[A-Z_]+\b/g) ?? []), ...ofFlags]);
 }
 
-/** Exported names of the library, and the names of what each has; `!` marks what has to be given. */
+/** Returns the library's exported names and their members. `!` marks required ones. */
 function libraryNames(folder: string): string[] {
   const entry = join(folder, 'dist/index.d.ts');
   const program = ts.createProgram([entry], {

@@ -4,7 +4,7 @@
  */
 import type { ReleaseScene } from './release-scene.js';
 
-/** In this order on an empty cluster; each once with --json. */
+/** The commands run in this order on an empty cluster, each once with --json. */
 const COMMANDS: readonly (readonly string[])[] = [
   ['kv', 'set', 'fruit', 'cherry'],
   ['kv', 'set', 'fruit', 'plum', '--get-old', '--ttl', '1h'],
@@ -78,13 +78,16 @@ async function surfaceOfHttp(address: string): Promise<string[]> {
   return [...(await Promise.all(routes)).flat(), ...metricsIn(await (await get('/metrics')).text())];
 }
 
-/** Names and types. Counters and histograms of dcache are shown once there is something in them, which is not the same in every run. */
+/**
+ * Returns the names and types. dcache's counters and histograms appear only once they have a sample, which varies
+ * between runs.
+ */
 function metricsIn(text: string): string[] {
   const types = Array.from(text.matchAll(/^# TYPE (.*)$/gm), ([, nameAndType = '']) => nameAndType);
   return types.filter((type) => !type.startsWith('dcache_') || type.endsWith(' gauge'));
 }
 
-/** Each line once. The cluster is whole and empty. */
+/** Returns each line once. The cluster must be healthy and empty. */
 export async function surfaceOf(scene: ReleaseScene): Promise<ReadonlySet<string>> {
   const lines: string[] = [];
   for (const command of COMMANDS) lines.push(...(await surfaceOfCommand(scene, command)));

@@ -10,7 +10,7 @@ export default defineConfig({
     server: { deps: { external: BUILT_FILES } },
     include: ['test/release/**/*.test.ts'],
     pool: 'forks',
-    // Clusters of up to five nodes, and compilers: two processors bear no more.
+    // The tests run compilers and clusters of up to five nodes, so two cores cannot run more at a time.
     maxWorkers: 2,
     isolate: false,
     testTimeout: 1_200_000,

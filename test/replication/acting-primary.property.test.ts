@@ -71,7 +71,7 @@ it.each(['lru', 'ttl'] as const)('evicts resident segments by policy %s, and its
           partition.dropBytes(number);
           dropped++;
         }
-        // What is dropped takes no memory, so that the cap alone does not bound what is fetched again.
+        // Dropped segments use no memory, so the memory limit alone does not bound what is fetched again.
         expect(primary.store.cap.chargedBytes).toBeLessThan(200_000);
       }
       expect(hashOfPartition(witness)).toBe(hashOfPartition(partition));
@@ -81,7 +81,7 @@ it.each(['lru', 'ttl'] as const)('evicts resident segments by policy %s, and its
   expect(dropped).toBeGreaterThan(0);
 });
 
-/** Memory shared with other partitions, of which there is none left: as at a full node. */
+/** Shared memory with nothing left, as on a full node. */
 const SHORT: Omit<SharedMemory, 'policy'> = {
   isTight: true,
   isAmple: false,
@@ -135,19 +135,19 @@ it.each(['noeviction', 'lru', 'ttl'] as const)(
           const request = { type: 'get' as const, key };
           fetchFor(store, request, witness);
           const found = store.lookUp(key, store.clockMs);
-          // Of a value that is over nobody fetches the parts, so that the primary does not know whether it is whole.
+          // The fragments of an expired value are not fetched, so the primary does not know whether it is complete.
           expect(found === 'expired' ? ['expired', 'miss'] : [found]).toContain(other.store.lookUp(key, store.clockMs));
           if (found === 'hit') expect(toHex(other.store.entry.value())).toBe(toHex(store.entry.value()));
           const isThere = witness.find(witness.hash.keyTag(key, 0, key.length), key, 0, key.length) !== 0;
           if (found !== 'miss' || !isThere) continue;
           broken++;
-          // A value of which a part has been ended is none, and nobody can delete it.
+          // A value with an evicted fragment is missing, and cannot be deleted.
           expect(other.store.delete(key, other.store.clockMs)).toBe(false);
         }
       },
     );
     fc.assert(property, { numRuns: runs(25), endOnFailure: true });
-    // By chance there may be no value that has lost a part; under this seed there is.
+    // Not every seed produces a value that has lost a fragment, but this one does.
     if (broken === 0 && policy === 'lru') fc.assert(property, { seed: SEED_WITH_BROKEN, numRuns: runs(25) });
     expect(done.expiry).toBeGreaterThan(0);
     expect(done.emptying).toBeGreaterThan(0);
@@ -162,7 +162,7 @@ function giveBack(store: SegmentStore, number: number, from: PartitionStore): vo
   store.partition.restoreBytes(number, bytes.subarray(0, length));
 }
 
-/** Gives back the segments that a request needs, as degraded reads do, until it needs no more; returns how many. */
+/** Restores the segments that a request needs, as degraded reads do, and returns their count. */
 function fetchFor(store: SegmentStore, request: KvRequest, from: PartitionStore): number {
   let fetched = 0;
   for (;;) {
@@ -173,7 +173,7 @@ function fetchFor(store: SegmentStore, request: KvRequest, from: PartitionStore)
   }
 }
 
-/** All keys with their values, page by page, with what each page needs; each is there once. */
+/** Scans all keys and values, restoring the segments that each page needs, and checks that each key occurs once. */
 function scanAll(primary: DecidingPrimary, from: PartitionStore): Map<string, string> {
   const { store } = primary;
   const decisions = new KvDecisions({ segments: () => store, nextVersion: () => 0 });

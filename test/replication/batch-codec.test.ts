@@ -20,7 +20,7 @@ function decode(bytes: Uint8Array): readonly DataMessage[] {
   return messages;
 }
 
-/** Of a log that flows. */
+/** Generates the messages of steady replication. */
 function append(group: number, epoch: number, prevIndex: number): Append {
   const entries = [{ index: prevIndex + 1, epoch, bytes: Uint8Array.of(99) }];
   const shardPosition = { group, position: 1, epoch, joinIndex: 0 };
@@ -42,7 +42,7 @@ function answer(group: number, epoch: number, index: number): AppendReply {
 }
 
 const small = fc.integer({ min: 1, max: 300 });
-/** With one field at a time that is not as usual: those of any message seldom are. */
+/** Varies one field at a time, because fully random messages rarely resemble usual ones. */
 const nearlyUsual = fc.oneof(
   fc
     .tuple(small, small, small, fc.constantFrom('joinIndex', 'askedBytes', 'prevEpoch', 'durableIndex'), fc.nat(1))

@@ -20,7 +20,7 @@ test('expiry does not walk a segment with a corrupt length, even that of a dead 
   store.tick(6_000, 1_000_000);
   expect(segment.isRaw).toBe(false);
   expect(store.values.expiringBytes).toBeGreaterThan(0);
-  // Whoever wants it has it rebuilt.
+  // A request that needs it triggers a rebuild.
   expect(store.expirer.wantedElsewhere(6_000, () => true)).toBe(segment.number);
 });
 

@@ -39,7 +39,7 @@ export const KEYS = Array.from({ length: KEY_COUNT }, (_, i) =>
 );
 
 const key = fc.nat({ max: KEY_COUNT - 1 });
-// From nothing to several segments; mostly small.
+// The sizes range from zero to several segments, and are mostly small.
 const length = fc.constantFrom(0, 1, 20, 100, 100, 300, 500, 600, 3_000, 9_000, 30_000);
 const lifetime: fc.Arbitrary<Lifetime> = fc.oneof(
   { weight: 3, arbitrary: fc.constant(FOREVER) },
@@ -98,9 +98,9 @@ export function requestOf(write: Extract<Step, { type: 'write' }>): KeyWrite {
 
 export class DecidingPrimary {
   readonly recorded: RecordedStore;
-  /** Of the last entry. */
+  /** The index of the last entry. */
   lastHeader: EntryHeader = EMPTY_HEADER;
-  /** To the last write. */
+  /** The reply to the last write. */
   lastReply: WriteReply | undefined;
   private readonly decisions: KvDecisions;
   private nowMs = 1_000;
@@ -122,14 +122,14 @@ export class DecidingPrimary {
     return this.recorded.store;
   }
 
-  /** Goes on where another primary ended. */
+  /** Takes over the state of another primary. */
   follow(before: DecidingPrimary): void {
     this.nowMs = before.nowMs;
     this.version = before.version;
     this.lastHeader = before.lastHeader;
   }
 
-  /** The entries that the step makes. */
+  /** Executes a step, and returns its entries. */
   play(next: Step): readonly Uint8Array[] {
     const { store } = this.recorded;
     switch (next.type) {
@@ -147,7 +147,7 @@ export class DecidingPrimary {
     return this.takeEntries();
   }
 
-  /** Those of what has been done to the store since. */
+  /** Returns the entries for the changes since the last call. */
   takeEntries(): readonly Uint8Array[] {
     const { store, recorder } = this.recorded;
     const known = new Set(this.releasing.flat());
@@ -158,7 +158,7 @@ export class DecidingPrimary {
     return entries;
   }
 
-  /** The members have applied everything but the last `after` steps: what was released then comes free. */
+  /** Frees the released segments, as if the members had applied everything but the last `after` steps. */
   finishReleases(after: number): void {
     while (this.releasing.length > after) {
       for (const each of this.releasing.shift() ?? []) this.store.partition.finishRelease(each);

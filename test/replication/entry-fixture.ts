@@ -16,7 +16,7 @@ export interface RecordedStore {
   readonly recorder: EntryRecorder;
 }
 
-/** @param options.maxEntryBytes small, for entries in pieces */
+/** @param options.maxEntryBytes A small value splits entries. */
 export function recordedStore(
   options: Partial<SegmentStoreOptions> & { readonly maxEntryBytes?: number } = {},
 ): RecordedStore {
@@ -44,7 +44,7 @@ export function emptyPartition(hash = HASH): PartitionStore {
 
 const NONE: ReadonlySet<number> = new Set();
 
-/** Applies an entry where every segment is here. */
+/** Applies an entry to a store whose segments are all resident. */
 export function apply(store: PartitionStore, entry: Uint8Array, hooks: Partial<ApplyHooks> = {}): EntryHeader {
   const nothing = (): void => undefined;
   const applier = new EntryApplier(store, {

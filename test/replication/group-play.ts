@@ -4,7 +4,7 @@ import { GroupWorld } from './group-world.js';
 const ROUNDS = 3;
 const STEPS = 3_000;
 
-/** Throws when something is lost, when members differ, or when the group does not come to rest. */
+/** Throws if data is lost, if members differ, or if the group does not become idle. */
 export function playGroup(seed: number, k: number, m: number): GroupWorld {
   const world = new GroupWorld(seed, k, m);
   world.settle();

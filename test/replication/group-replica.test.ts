@@ -36,7 +36,7 @@ describe('a group under random interleavings', () => {
       expect(totals.flushes).toBeGreaterThan(0);
       if (m > 0) {
         expect(totals.promotions).toBeGreaterThan(0);
-        // Those that had been taken out came back with what they had.
+        // The removed members returned with their data.
         expect(totals.keptRaw).toBeGreaterThan(0);
         expect(totals.keptFolded).toBeGreaterThan(0);
       }
@@ -80,7 +80,7 @@ test('the opening Append of an epoch is refused until the map has reached that e
   replica.onMap(groupOf(applyAll(map, [{ type: 'renew', group: 0, epoch: 1 }])));
   expect(statuses()).toEqual(['matched']);
 
-  // One from before the epoch that has come is of no use any more.
+  // A message from an earlier epoch is obsolete.
   replica.onMessage(life(1), { ...opening, epoch: 3 }, 0);
   const [renew3, renew4] = [2, 3].map((epoch) => ({ type: 'renew', group: 0, epoch }) as const);
   if (renew3 === undefined || renew4 === undefined) throw new Error('two commands');

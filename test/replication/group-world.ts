@@ -75,17 +75,17 @@ export class GroupWorld {
     this.rest = new GroupAtRest({ k, codec, nodes, links, rebuilds: this.rebuilds, promised: this.promised });
   }
 
-  /** By place: data holders come first. */
+  /** The nodes by position, with the data holders first. */
   get nodes(): readonly GroupNode[] {
     return this.members.all;
   }
 
-  /** As the newest map has it. */
+  /** The group according to the newest map. */
   get group(): Group {
     return this.leader.group;
   }
 
-  /** How often what has happened so far. */
+  /** The counts of the events so far. */
   get counts() {
     return {
       writes: this.writes,
@@ -99,12 +99,12 @@ export class GroupWorld {
     };
   }
 
-  /** Whether somebody has declared that a learner holds everything. */
+  /** Whether a primary has declared a learner complete. */
   get hasDeclaration(): boolean {
     return this.nodes.some(({ replica }) => (replica?.report(this.nowMs).declarations ?? []).length > 0);
   }
 
-  /** One random thing happens. */
+  /** Performs one random step. */
   step(mishaps: boolean): void {
     this.steps++;
     this.members.isRoomFitful = mishaps;
@@ -128,7 +128,7 @@ export class GroupWorld {
     else this.rebuilds.refoldSome();
   }
 
-  /** Everything goes well until nothing happens any more. */
+  /** Runs without faults until the group is idle. */
   settle(rounds = 4000): void {
     this.members.isRoomFitful = false;
     this.links.endStalls();
@@ -144,12 +144,14 @@ export class GroupWorld {
     throw new Error(`the group did not settle: ${JSON.stringify(this.group)}`);
   }
 
-  /** After `settle`: throws when something that was acknowledged is missing, or when members differ. */
+  /** Throws if an acknowledged write is missing or members differ. Call it after `settle`. */
   check(): void {
     this.rest.check(this.nowMs);
   }
 
-  /** Nothing goes wrong, one message at a time, until `isDone` says so; it is told how many have been delivered. */
+  /**
+   * Delivers one message at a time, without faults, until `isDone` returns true for the number of delivered messages.
+   */
   run(isDone: (delivered: number) => boolean): number {
     let delivered = 0;
     for (let round = 0; round < 4000; round++) {
@@ -160,7 +162,10 @@ export class GroupWorld {
     throw new Error(`the run did not end: ${JSON.stringify(this.group)}`);
   }
 
-  /** Writes, while the map stays as it is. @param onTurn called before each turn, with how many there have been; true ends the writes. */
+  /**
+   * Writes while the map stays unchanged.
+   * @param onTurn Called before each step with the number of steps so far. Returning true stops the writes.
+   */
   writeSome(count: number, onTurn: (turns: number) => boolean = () => false): void {
     let turns = 0;
     for (let i = 0; i < count; i++) {
@@ -172,19 +177,19 @@ export class GroupWorld {
     }
   }
 
-  /** As a new leader of the map does that knows of nothing. */
+  /** Restarts the learners, as a new Raft leader without any state does. */
   renewEpoch(): void {
     this.leader.renew();
   }
 
-  /** Everybody does what it would do in a moment, and one message is delivered, if there is one. */
+  /** Lets every node do its pending work, and delivers one message if there is one. */
   private turn(): boolean {
     this.nowMs += 1;
     this.goOn();
     return this.links.deliverOne();
   }
 
-  /** Everybody is up and connected, applies a map that it has not, and sends what it has. */
+  /** Starts and connects all nodes, and lets each apply a new map and send its messages. */
   private goOn(): void {
     for (const node of this.nodes) {
       if (node.self === undefined) this.members.start(node);

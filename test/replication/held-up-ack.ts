@@ -27,7 +27,10 @@ const VALUE = new TextEncoder().encode('cherry');
 const NOW_MS = 1_000;
 const EPOCH = 3;
 
-/** Throws when the primary of epoch 3 counts what its backup has acknowledged in epoch 1, when the same node was primary. */
+/**
+ * Throws if the primary of epoch 3 counts an acknowledgement that its replica sent in epoch 1, when the same node was
+ * primary.
+ */
 export function playHeldUpAck(): void {
   const memory = unlimitedMemory();
   const store = new PartitionStore(memory.pool, STANDARD_LAYOUT, new SipKeyHash({ low: 1, high: 2 }));

@@ -84,7 +84,7 @@ describe('the memory of a node', () => {
     expect(memory.mostPlaces(5)).toBe(10);
     use(free / 3 + 10);
     expect(memory.mostPlaces(5)).toBe(5);
-    // A policy that evicts makes room.
+    // An eviction policy frees memory.
     const evicting = memoryOf('lru');
     evicting.join({ sums: new KeptSums(() => ({ heldBytes: free, promisedBytes: 0 })), parityBytes: 0 });
     expect(evicting.mostPlaces(5)).toBeGreaterThan(50);

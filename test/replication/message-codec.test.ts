@@ -19,7 +19,7 @@ function decode(bytes: Uint8Array): DataMessage {
   return message;
 }
 
-/** Whatever `bytes` are, they are a message or MalformedBytes. */
+/** Checks that any `bytes` either decode or throw MalformedBytes. */
 function expectMessageOrRefusal(bytes: Uint8Array): void {
   try {
     decode(bytes);

@@ -7,7 +7,7 @@ import { SlabPool } from '../../src/store/segments/slab-pool.js';
 
 const MIB = 1024 * 1024;
 
-/** A node that is full, and leads nothing that it could make room with; parity of three groups of these sizes. */
+/** Creates a full node that leads nothing which it could evict, and holds parity of these sizes for three groups. */
 function full(policy: EvictionPolicy, ...parityMib: readonly number[]): NodeMemory {
   const memory = new NodeMemory(
     new SlabPool(),
@@ -19,7 +19,7 @@ function full(policy: EvictionPolicy, ...parityMib: readonly number[]): NodeMemo
   return memory;
 }
 
-// Parity is of the pool; where the test has none, what it stands for is held beside.
+// Parity is allocated from the pool. Without parity, the test allocates the same amount separately.
 const user = (bytes: number): MemoryUser => ({
   sums: new KeptSums(() => ({ heldBytes: bytes, promisedBytes: 0 })),
   parityBytes: bytes,
@@ -33,7 +33,7 @@ test.each(['lru', 'ttl'] as const)(
     expect(memory.pressureFor(20 * MIB, true)).toBe('full');
     expect(memory.pressureFor(11 * MIB, true)).toBe('full');
     expect(memory.pressureFor(MIB, true)).toBe('relieving');
-    // What they gave up would not empty a shard.
+    // Their evictions would not free a shard.
     expect(memory.pressureFor(20 * MIB, false)).toBe('relieving');
   },
 );

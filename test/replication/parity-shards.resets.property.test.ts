@@ -18,7 +18,7 @@ const PARITY_INDEX = 1;
 const STRIPES = 2;
 const codec = new ErasureCodec(erasureCode(K, 2), loopKernel);
 
-/** Three segments that a position may have under a number, by turns. */
+/** Three segments that a position has under one number in succession. */
 function segmentOf(position: number, number: number, version: number): { bytes: Uint8Array; checksum: number } {
   const bytes = patterned(
     400 + 4 * ((position * 7 + number * 3 + version) % 50),
@@ -27,7 +27,7 @@ function segmentOf(position: number, number: number, version: number): { bytes: 
   return { bytes, checksum: hashBytes(bytes, bytes.length, 0) };
 }
 
-/** What a stripe should have of a position. */
+/** The expected contribution of a position to a stripe. */
 interface Entry {
   readonly version: number;
   state: 'recorded' | 'owed';
@@ -52,7 +52,7 @@ class PlainShards {
     }
   }
 
-  /** By encoding the recorded segments whole. */
+  /** Computes the expected shard by encoding the recorded segments. */
   shard(number: number): Uint8Array | undefined {
     const sizeBytes = SMALL_LAYOUT.sizeBytes(number);
     const data = Array.from({ length: K }, () => new Uint8Array(sizeBytes));

@@ -10,7 +10,7 @@ import { DecidingPrimary, steps } from './deciding-primary.js';
 import { emptyPartition, HASH, recordedStore } from './entry-fixture.js';
 import { runs } from '../support/effort.js';
 
-/** Is sent the sealed segments of a primary one after the other, and all entries meanwhile. */
+/** Receives the sealed segments of a primary one at a time, and all entries meanwhile. */
 class Learner {
   readonly store: PartitionStore;
   readonly awaited: Set<number>;

@@ -12,7 +12,7 @@ import { apply, emptyPartition } from './entry-fixture.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-/** A primary with so many keys in sealed segments without bytes, and a member that has applied the same. */
+/** Creates a primary with that many keys in non-resident sealed segments, and a member in the same state. */
 function scene(keys = 400): {
   segments: SegmentStore;
   recorder: EntryRecorder;
@@ -33,7 +33,7 @@ function scene(keys = 400): {
   return { segments, recorder, primary, member };
 }
 
-/** What the index names, and what the segments count. */
+/** Counts the records in the index and in the segments. */
 function describe(store: PartitionStore): unknown {
   const { table, index } = store;
   const all = [...table.all()].filter(({ state }) => state !== 'releasing');

@@ -122,7 +122,7 @@ describe('a store that takes over the partition of another', () => {
   });
 });
 
-/** Counters against a count: of keys, and of bytes with an expiry. */
+/** Compares the counters of keys and of bytes with a TTL with a recount. */
 function expectSameCounters({ store }: RecordedStore, header: { keys: number; expiringBytes: number }): void {
   expect(store.values.keyCount).toBe(header.keys);
   expect(store.values.expiringBytes).toBe(header.expiringBytes);

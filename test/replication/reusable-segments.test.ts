@@ -23,7 +23,7 @@ function filled(): PartitionStore {
   return store.partition;
 }
 
-/** The facts of a segment as they travel: the store may change, or go, afterwards. */
+/** Copies the metadata of a segment as a message would, so that the store may change afterwards. */
 function factsMessage(store: PartitionStore, number: number, form: 'raw' | 'folded' = 'raw'): TransferFacts {
   const { length } = store.table.get(number);
   const records = form === 'folded' ? store.liveRecords(number) : new Int32Array(0);
@@ -37,7 +37,7 @@ function decidedBy(kept: Pick<SegmentCandidates, 'onList'>, listed: readonly Seg
   return decided;
 }
 
-/** The first sealed segment of each. */
+/** Returns the first sealed segment of each store. */
 function firstOf(listed: readonly SegmentListing[]): SegmentListing {
   const [first] = listed;
   if (first === undefined) throw new Error('something is sealed');

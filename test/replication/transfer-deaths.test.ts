@@ -9,10 +9,12 @@ import { GroupWorld } from './group-world.js';
 const SEED = 5;
 const BEFORE = 60;
 const AWAY = 12;
-/** Of the messages that somebody may die at. */
+/** The step between the messages at which a crash is injected. */
 const STRIDE = TRIES_ALL ? 1 : 4;
 
-/** Who returns, and one of those that it learns from, by place. Where one more may die there are two parity positions. */
+/**
+ * The positions of the returning node and of one of its sources. Cases with a second crash have two parity positions.
+ */
 interface Scene {
   readonly what: string;
   readonly k: number;
@@ -44,7 +46,7 @@ const DEATHS_OF_PRIMARIES: readonly (readonly [string, Mishap])[] = [
   ['a primary is taken out and comes back', (world, { primary }) => void world.mishaps.takeOut(primary)],
 ];
 
-/** A group whose learner has been away for some writes, with its memory, and may come back now. */
+/** Creates a group whose learner has missed some writes, kept its memory, and may return now. */
 function returning({ k, m, learner }: Scene): GroupWorld {
   const world = new GroupWorld(SEED, k, m);
   world.settle();
@@ -55,7 +57,7 @@ function returning({ k, m, learner }: Scene): GroupWorld {
   return world;
 }
 
-/** Plays the return with something in between, after `at` messages. */
+/** Runs the resync, with an interruption after `at` messages. */
 function play(scene: Scene, mishap: Mishap, at: number): { readonly steps: number; readonly world: GroupWorld } {
   const world = returning(scene);
   let isOver = false;
@@ -71,7 +73,7 @@ function play(scene: Scene, mishap: Mishap, at: number): { readonly steps: numbe
   return { steps, world };
 }
 
-/** Every message of the return, or every `stride`th. */
+/** Runs for every message of the resync, or every `stride`th. */
 function playEach(scene: Scene, mishap: Mishap, stride: number): readonly GroupWorld[] {
   const { steps } = play(scene, () => undefined, -1);
   const worlds: GroupWorld[] = [];
@@ -95,7 +97,7 @@ describe.each(ONE_AWAY)('a $what that returns with its memory', (scene) => {
   it.each(DEATHS)('loses nothing when at any message %s', (what, mishap) => {
     const worlds = playEach(scene, mishap, STRIDE);
     expect(worlds.length).toBeGreaterThan(20 / STRIDE);
-    // What it had taken in when its connections broke is not sent again.
+    // Segments that it had received before its connections broke are not sent again.
     if (what === CUT_OFF) for (const { counts } of worlds) expect(counts.sentAgain).toBe(0);
   });
 });

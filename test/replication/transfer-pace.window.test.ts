@@ -4,7 +4,7 @@ import { TransferWindow } from '../../src/replication/transfer-pace.js';
 
 const SEGMENT_BYTES = 256 * 1024;
 
-/** Round trips in which the window is filled, and all of it taken in `tookMs` after it went out. */
+/** Runs round trips in which the window is filled, and acknowledged `tookMs` later. */
 function roundTrips(window: TransferWindow, count: number, tookMs: number, fromMs = 0): number {
   let nowMs = fromMs;
   for (let i = 0; i < count; i++) {
@@ -63,7 +63,7 @@ test('with a long round trip, enough is in flight to keep the link busy without 
       window.onCut(SEGMENT_BYTES);
       inProgress.push(nowMs);
     }
-    // One after the other, as the learner takes them in.
+    // The learner acknowledges them one after another.
     nowMs += SEGMENT_BYTES / bytesPerMs;
     const sentAtMs = inProgress.shift() ?? nowMs;
     window.onTaken(SEGMENT_BYTES, sentAtMs, nowMs);

@@ -13,7 +13,7 @@ const NAME = { group: 0, position: 0 };
 const JOIN_INDEX = 7;
 const NOW_MS = 1_000;
 
-/** Room for so many segments. */
+/** Returns a window for that many segments. */
 const WINDOW = 4;
 
 class Flow implements StreamFlow {
@@ -46,7 +46,7 @@ interface Begun {
   readonly sealed: readonly number[];
 }
 
-/** A stream whose learner has nothing from before, and the numbers of the segments that it is to send. */
+/** Returns a stream to an empty learner, and the numbers of the segments to send. */
 function begun(): Begun {
   const { store } = recordedStore();
   const { partition } = store;
@@ -61,7 +61,7 @@ function begun(): Begun {
   return { store: partition, stream, flow, sealed: partition.sealedListings().map(({ number }) => number) };
 }
 
-/** What goes out now. */
+/** Returns what the stream sends now. */
 function types(stream: TransferStream, nowMs: number): string[] {
   return stream.takeReady(0, 1, nowMs).map(({ type }) => type);
 }
@@ -70,7 +70,7 @@ function taken(number: number): TransferTaken {
   return { ...NAME, type: 'transfer-taken', joinIndex: JOIN_INDEX, number, index: 0, digest: 0 };
 }
 
-/** A stream of whose window nothing is at hand but what fits it. */
+/** Returns a stream whose only resident segments are those that fill its window. */
 function almostNothingHere(): Begun {
   const found = begun();
   for (const number of found.sealed.slice(WINDOW)) found.store.dropBytes(number);

@@ -11,13 +11,13 @@ const [K, M] = [3, 2];
 const SEED = 3;
 const BEFORE = 60;
 const WRITES = 24;
-/** No divisor of the turns that a write takes. */
+/** The stride does not divide the number of steps that a write takes. */
 const STRIDE = 5;
 const POSITION = 0;
 
 interface Scene {
   readonly what: string;
-  /** By place: data holders come first. */
+  /** The victims by position, with the data holders first. */
   readonly victims: readonly number[];
 }
 
@@ -33,7 +33,7 @@ const HALF_APPLIED = 'a release is taken out of one parity shard of two';
 const havingOf = (having: number, backups: number): string =>
   `${having} of ${backups} backups have an entry that is not committed`;
 
-/** How things stand for the partition at the moment of the death. */
+/** The state of the partition at the moment of the crash. */
 function situations({ nodes }: GroupWorld): string[] {
   const [first] = nodes;
   const primary = first?.replica?.primary(POSITION);
@@ -56,7 +56,7 @@ function situations({ nodes }: GroupWorld): string[] {
   return found;
 }
 
-/** Undefined when the writes were over before turn `at`. */
+/** Returns undefined if the writes finished before step `at`. */
 function play({ victims }: Scene, at: number): readonly string[] | undefined {
   const world = new GroupWorld(SEED, K, M);
   world.settle();

@@ -8,7 +8,7 @@ import { NULL_LOGGER } from '../../src/base/log.js';
 import { nodeIdentity } from '../cluster/some-members.js';
 import { TestAuthority } from '../support/certificates.js';
 
-/** As public authorities make them. */
+/** Creates a server-only certificate, as public authorities issue them. */
 const FOR_SERVERS_ONLY = `-----BEGIN CERTIFICATE-----
 MIIBIjCByKADAgECAgEBMAoGCCqGSM49BAMCMA0xCzAJBgNVBAMMAm4xMCAXDTIw
 MDEwMTAwMDAwMFoYDzIxMjAwMTAxMDAwMDAwWjANMQswCQYDVQQDDAJuMTBZMBMG
@@ -56,7 +56,7 @@ describe('between two nodes, one of which has an expired certificate', () => {
     );
   };
 
-  /** What `from` is told when it greets `to`. */
+  /** Returns the result of a handshake from `from` to `to`. */
   async function greet(from: Security, to: Security): Promise<unknown> {
     const server = new PeerServer(NULL_LOGGER, undefined, to.guardNodes(PROTOCOL));
     const port = await server.listen('127.0.0.1:0');

@@ -40,7 +40,7 @@ describe('gRPC', () => {
     await server.close(0);
   });
 
-  /** The status of a call without a request in it. */
+  /** Returns the status of a call with an empty request. */
   function call(service: string, method: { readonly name: string; readonly responseStream: boolean }): Promise<status> {
     const asIs = (bytes: Buffer): Buffer => bytes;
     const path = `/${service}/${method.name}`;
@@ -113,7 +113,7 @@ describe('the Redis port', () => {
   afterAll(() => port.close());
 
   const commands = [...COMMANDS.values()].filter(({ name }) => name !== 'quit');
-  /** As many words as the command wants. */
+  /** Returns as many arguments as the command needs. */
   const words = (name: string, arity: number): string[] => [name, ...Array<string>(Math.abs(arity) - 1).fill('1')];
 
   test.each(commands)('$name requires authentication', async ({ name, arity, flags }) => {

@@ -61,7 +61,7 @@ function security(options: SecurityOptions, clusterVersion = 2): Security {
   return made;
 }
 
-/** A port that says to each connection who it is. Resolves with the port. */
+/** Starts a listener that sends each connection its identity, and resolves with the port. */
 async function open(guard: PortGuard): Promise<number> {
   const accept = guard.watch((socket, { node, certificateName = '-' }: Identity) => {
     sockets.push(socket);
@@ -74,7 +74,7 @@ async function open(guard: PortGuard): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-/** What the port answers to whoever speaks first, or why nothing came. */
+/** Returns the port's reply to a client that sends first, or the reason why there was none. */
 async function ask(dialer: Dialer, port: number, host = '127.0.0.1'): Promise<string> {
   const socket = dialer.connect({ host, port });
   sockets.push(socket);
@@ -224,7 +224,7 @@ describe('a port with certificates', () => {
     expect(await ask(renewed, port)).toBe('no -');
     expect(standing?.destroyed).toBe(false);
 
-    // Half of a pair is no pair: the last one that was whole stays.
+    // If only one file of the pair has changed, the last matching pair stays in use.
     writeFileSync(files.key, (await authority.sign('n1')).key);
     (nodes as NodeSecurity).readAgain();
     expect(await ask(renewed, port)).toBe('no -');
@@ -252,7 +252,7 @@ describe('while a cluster migrates to TLS', () => {
     expect(await ask(changing.dialer, port)).toBe('proven n1');
     expect(await ask(PLAIN, port)).toBe('believed -');
 
-    // A node that has not been changed yet speaks plain, also to those that would like TLS.
+    // A node that has not been migrated yet uses plaintext, also with peers that prefer TLS.
     const old = await open({
       watch: (onConnection) => (socket) => onConnection(socket, { node: 'believed', certificateName: undefined }),
     });

@@ -16,7 +16,7 @@ import { FakeRedisPort } from '../support/fake-redis-port.js';
 
 const PASSWORD = 'right';
 
-/** Its hash is another one each time. */
+/** Its password hash differs at each call. */
 async function shop(password = PASSWORD): Promise<User> {
   const passwords = [await hashPassword(password)];
   return { name: 'shop', role: 'write', prefixes: [], passwords, needsNoPassword: false };
@@ -52,7 +52,7 @@ async function redisPort(access: Access): Promise<FakeRedisPort> {
   return port;
 }
 
-/** A program that names itself, at a node whose users are these. */
+/** Returns a client that authenticates at a node with these users. */
 async function programAt(access: Access): Promise<DcacheClient> {
   const { service } = new FakeCache(answer, undefined, access);
   const server = new ClientServer(service, NO_ADMIN, NULL_LOGGER);

@@ -27,7 +27,7 @@ function user(name: string, role: Role, options: Partial<User> = {}): User {
   return { name, role, prefixes: [], passwords: [rightHash], needsNoPassword: false, ...options };
 }
 
-/** Time passes only when somebody waits. */
+/** The clock advances only while something waits. */
 function logins(): { readonly logins: PasswordLogins; readonly waitedMs: number[]; readonly failed: () => number } {
   let nowMs = 0;
   let failed = 0;

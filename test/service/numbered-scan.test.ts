@@ -54,7 +54,7 @@ class Cache {
   }
 }
 
-/** Few tags, so that many keys share one; the first and the last that there are. */
+/** There are few tags, so that many keys share one. They include the lowest and the highest. */
 const someTag = fc.constantFrom(-(2 ** 31), -1, 0, 1, 77, 2 ** 31 - 1);
 const someKeys = fc.uniqueArray(
   fc.record({

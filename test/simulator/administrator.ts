@@ -5,7 +5,7 @@ import type { World } from './world.js';
 
 export type Step = (control: ControlActor) => Promise<void>;
 
-/** Rejects with what the leader says, or that nobody does. */
+/** Rejects with the leader's error, or because there is no leader. */
 export function atLeader(world: World, step: Step): Promise<void> {
   return new Promise((resolve, reject) => {
     const life = world.leader()?.life;
@@ -24,7 +24,10 @@ export function atLeader(world: World, step: Step): Promise<void> {
   });
 }
 
-/** What no administrator may be told: the program has failed. @returns whether it was that. */
+/**
+ * Records an error that an administrator must never get as a failure of the program.
+ * @returns Whether it was such an error.
+ */
 export function reportDefect(world: World, error: unknown): boolean {
   const isAnswer = error instanceof DcacheError && error.code !== 'INTERNAL';
   if (!isAnswer) world.onDefect('administrator', error);

@@ -3,7 +3,7 @@ import { parseArgs } from 'node:util';
 import { isMode, type Mode } from '../../src/base/ids.js';
 import { parseCut, type Cut } from './minimize/cut.js';
 
-/** Seeds of one mode from which on a run of many fails when something was never come to. */
+/** With at least this many seeds of one mode, a run fails if some situation was never reached. */
 export const REACH_SEEDS = 100;
 
 export const EXIT_CODES = {
@@ -39,7 +39,7 @@ Exit codes:
   5  ${REACH_SEEDS} or more seeds of a mode never came to something that they are meant to meet, a kind of fault for one`;
 
 export interface Arguments {
-  /** Undefined: each seed draws its own. */
+  /** If it is undefined, each seed draws its own mode. */
   readonly mode: Mode | undefined;
   readonly firstSeed: number;
   readonly seeds: number;
@@ -51,7 +51,7 @@ export interface Arguments {
   readonly help: boolean;
 }
 
-/** What was asked for, or why that cannot be. */
+/** Returns the options, or the reason why the arguments are invalid. */
 export function parseArguments(args: readonly string[]): Arguments | string {
   try {
     return parse(args);

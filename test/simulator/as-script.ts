@@ -12,7 +12,7 @@ import { asLongProgram, type ScriptEngine } from '../../src/store/scripts.js';
 import type { KeyWatch } from '../../src/store/watch/key-watch.js';
 import type { Rephrased } from './rephrase.js';
 
-/** Of all simulated nodes: they run one at a time, and it keeps nothing for the next script. */
+/** All simulated nodes share it, since they run one at a time and it keeps no state between scripts. */
 const SHARED = new NodeScripts(NULL_LOGGER).engine;
 // It writes the forms of the first cluster version, which all simulated clusters can store.
 Object.defineProperty(SHARED, 'features', { value: { ...SHARED.features, reservations: true } });
@@ -35,10 +35,10 @@ export function scriptsOf(watch: KeyWatch): ScriptEngine {
   };
 }
 
-/** What nobody has seen: scripts tell no versions. */
+/** Stands for an unobserved version, since scripts report none. */
 const UNSEEN = undefined as unknown as number;
 
-/** What was there, as `=` and the value, or `-`. */
+/** Returns the previous value after `=`, or `-` for a missing key. */
 const OLD = "local old = redis.call('GET', KEYS[1]) local was = old and '=' .. old or '-'\n";
 const SET = `${OLD}
 if ARGV[2] == 'absent' and old or ARGV[2] == 'present' and not old then return '0' .. was end
@@ -51,11 +51,11 @@ return '' .. #(old or '') + #ARGV[1]`;
 interface Script {
   readonly text: string;
   readonly args?: readonly (string | Uint8Array)[];
-  /** @param encodedReply what it has returned */
+  /** @param encodedReply The script's reply. */
   readonly reply: (encodedReply: string) => KvReply;
 }
 
-/** Makes the key of the one that was declared, which lies with it. */
+/** Derives the key from the declared one, which is in the same partition. */
 const BUILDS = 'local KEYS = {KEYS[1]:sub(2, -2)}\n';
 const SCOPE = { database: 0, isCluster: false, declared: 1, prefixes: [] };
 

@@ -16,14 +16,14 @@ export interface CallOptions<Listener extends Party, Answer> {
   readonly network: Network;
   readonly from: Party;
   readonly toHost: string;
-  /** What listens there when the request arrives, undefined when nothing does. */
+  /** Returns the listener when the request arrives, or undefined if there is none. */
   readonly listener: () => Listener | undefined;
   readonly serve: (listener: Listener) => Answer | Promise<Answer>;
   readonly timeoutMs: number;
   readonly onTimeout: () => DcacheError;
-  /** The process at the other end is not there, or not any more. */
+  /** Called when the peer's process is not running. */
   readonly onBroken: () => DcacheError;
-  /** `serve` failed by something else than a DcacheError. */
+  /** Called when `serve` throws anything but a DcacheError. */
   readonly onDefect: (error: unknown) => void;
 }
 
@@ -49,7 +49,7 @@ export function call<Listener extends Party, Answer>(options: CallOptions<Listen
     const first = listener();
     network.send(from.host, toHost, 'call', from.thread.effectMs, () => {
       const there = listener();
-      // Nobody connects anew for a process that has ended.
+      // A process that has exited does not reconnect.
       if (there === undefined || (!from.thread.alive && there.thread !== first?.thread)) {
         breakOff();
         return;

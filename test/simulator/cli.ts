@@ -15,10 +15,10 @@ import { drawParameters } from './scenario/parameters.js';
 import { Totals } from './totals.js';
 import { linePrinter } from './trace-logger.js';
 
-/** What the search for a shorter run may cost, in runs. */
+/** The maximum number of runs for minimization. */
 const MAX_MINIMIZING_RUNS = 600;
 
-/** The command. Returns its exit code; throws only for a defect of the simulator itself. */
+/** Runs the command and returns its exit code. It throws only for a bug in the simulator. */
 export async function simulate(args: readonly string[], out: (line: string) => void): Promise<number> {
   const parsed = parseArguments(args);
   if (typeof parsed === 'string') {

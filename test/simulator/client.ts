@@ -37,14 +37,14 @@ export class SimClient {
   readonly host: string;
   private readonly world: World;
   private readonly prng: Prng;
-  /** Of how it says what it asks for. */
+  /** Draws how it phrases its requests. */
   private readonly words: Prng;
   private readonly thread: SimThread;
   private readonly sender: RequestSender;
   private readonly workload: Workload;
   private readonly seen = new Map<string, number>();
   private readonly bond = new FirstCluster();
-  /** Where it has been told that nodes are, and which of them it asks. */
+  /** The node addresses that it knows, and the one that it uses. */
   private readonly endpoints = new Set<string>();
   private endpoint: number;
   private stopped = false;
@@ -76,7 +76,7 @@ export class SimClient {
     return this.outcomes;
   }
 
-  /** Begins to work, until `stop`. */
+  /** Starts working, until `stop`. */
   start(): void {
     const { maxThinkMs } = this.world.parameters.workload;
     this.thread.after(this.prng.between(0, maxThinkMs), () => {
@@ -89,7 +89,7 @@ export class SimClient {
     this.stopped = true;
   }
 
-  /** One operation with all its tries. Never rejects. */
+  /** Runs one operation with all its retries. It never rejects. */
   async perform(operation: Operation, maxRetries = this.world.parameters.workload.maxRetries): Promise<ClientOutcome> {
     const { history, time, trace } = this.world;
     const call = history.invoke(this.host, operation, time.nowMs);
@@ -125,12 +125,12 @@ export class SimClient {
     return this.count('not-done');
   }
 
-  /** Writes a key of its own that lives for a moment, and reads it until it is gone. To be called when everything is healed. */
+  /** Writes a key with a short TTL, and reads it until it has expired. Call it when everything is healed. */
   async seeOneExpire(maxRetries: number): Promise<void> {
     const { expiry, time, invariants } = this.world;
     const request = this.workload.shortLived();
     const written = await this.tryUntilDone(request, maxRetries);
-    if (written instanceof DcacheError) return; // there may be no room for it
+    if (written instanceof DcacheError) return; // it may not fit in memory
     const onFound = expiry.startLife(`the last key of ${this.host}`, request.lifetime.ttlMs, time.nowMs);
     while (invariants.violation === undefined) {
       const askedMs = time.nowMs;
@@ -173,7 +173,7 @@ export class SimClient {
   /** Corrects all clocks, and then writes a key with an absolute expiry time. To be called when everything is healed. */
   async checkAbsoluteTime(maxRetries: number): Promise<void> {
     const { expiry, time, nodes, reach } = this.world;
-    // A cluster that was founded only after the healing logs no clock offsets until its version has risen.
+    // A cluster that bootstrapped only after the faults were healed logs no clock offsets until its version has risen.
     const isTooOld = ({ life }: SimNode): boolean =>
       life?.view?.role === 'leader' && !featuresOf(life.view.clusterVersion).clockOffset;
     while (nodes.some(isTooOld)) await this.pause(LONGEST_PAUSE_MS);
@@ -262,7 +262,7 @@ export class SimClient {
     try {
       await this.world.databases.perform(this.host, this.words, ask);
     } catch (error) {
-      if (!(error instanceof DcacheError)) throw error; // nobody has answered in time
+      if (!(error instanceof DcacheError)) throw error; // no node replied in time
     }
   }
 
@@ -332,9 +332,9 @@ export class SimClient {
     }
   }
 
-  /** It is told where nodes have moved to, and does not forget where they were: another cluster may be there by now. */
+  /** Adds the new addresses of moved nodes. It keeps the old ones, where another cluster may be by now. */
   private nextAddress(): string {
-    // The first that answers makes the bond, so until then it asks its own.
+    // The first node that replies identifies the cluster, so until then the client asks its own nodes.
     if (this.bond.id === '') this.endpoints.clear();
     for (const { clientAddress } of this.world.nodes) this.endpoints.add(clientAddress);
     const address = [...this.endpoints][this.endpoint % this.endpoints.size];

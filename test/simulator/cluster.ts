@@ -16,7 +16,7 @@ export type Verdict =
   | { readonly type: 'stuck'; readonly details: string; readonly atMs: number }
   | { readonly type: 'defect'; readonly details: string; readonly atMs: number };
 
-/** Steps on one key after which the checker gives up; a run is short. */
+/** The number of steps per key after which the checker gives up. Runs are short. */
 const MAX_CHECKER_STEPS = 300_000;
 
 export class SimCluster {
@@ -27,7 +27,7 @@ export class SimCluster {
   private readonly userChanges: UserChanges;
   private recovery: Recovery | undefined;
 
-  /** @param firstClient the number of the first of its clients, which have to differ from those of other clusters */
+  /** @param firstClient The number of its first client. Client numbers must differ between clusters. */
   constructor(world: World, firstClient: number) {
     this.world = world;
     const { clients } = world.parameters.workload;
@@ -48,7 +48,7 @@ export class SimCluster {
     this.world.discovery.startFailovers();
   }
 
-  /** Everything works from now on, and the cluster has to recover. */
+  /** Heals all faults. The cluster must then recover. */
   heal(): void {
     this.mishaps.healEverything();
     this.userChanges.stop();
@@ -57,12 +57,12 @@ export class SimCluster {
     this.recovery = recover(this.world, this.clients);
   }
 
-  /** It has recovered, or has had its time to. */
+  /** Whether it has recovered, or its time to recover is up. */
   get isDone(): boolean {
     return this.recovery?.ended ?? false;
   }
 
-  /** There is no point in going on. */
+  /** Whether the run has already failed. */
   get isOver(): boolean {
     const { mode, defect, invariants } = this.world;
     return mode.ended !== undefined || defect !== undefined || invariants.violation !== undefined;
@@ -74,7 +74,10 @@ export class SimCluster {
     return checkLinearizability(kvModel, operations, { maxStepsPerKey: MAX_CHECKER_STEPS });
   }
 
-  /** What was wrong, the worst first; undefined for nothing. @param history what `checkHistory` gave */
+  /**
+   * Returns the worst failure, or undefined if there is none.
+   * @param history The result of `checkHistory`.
+   */
   problem(history: CheckReport<KvState, KvInput, KvResult>): Verdict | undefined {
     const { invariants, defect, time } = this.world;
     if (invariants.violation !== undefined) return { type: 'violation', ...invariants.violation };

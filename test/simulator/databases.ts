@@ -13,7 +13,7 @@ import { keyIn } from '../../src/store/databases.js';
 import { ALWAYS, FOREVER, type KvRequest } from '../../src/store/requests.js';
 import type { Reach } from './reach.js';
 
-/** Of 0 and 1 a name has the same slot. */
+/** A name has the same slot in databases 0 and 1. */
 const DATABASES = [0, 1, 8, 13];
 const FLUSHED = 4;
 
@@ -21,18 +21,18 @@ export class DatabaseWatch {
   private readonly fail: (invariant: string, details: string) => void;
   private readonly reach: Reach;
   private readonly mayBeMissed: boolean;
-  /** Names of clients whose value is there. */
+  /** The names of the clients whose value exists. */
   private readonly begun = new Set<string>();
   private flushes = 0;
 
-  /** @param mayBeMissed values may be evicted, or lost with a declared loss */
+  /** @param mayBeMissed Whether values may be evicted, or lost in a declared loss. */
   constructor(mayBeMissed: boolean, reach: Reach, fail: DatabaseWatch['fail']) {
     this.mayBeMissed = mayBeMissed;
     this.reach = reach;
     this.fail = fail;
   }
 
-  /** One thing that the client does, with all that it asks for. Rejects with a DcacheError where a node does not answer. */
+  /** Performs one action of the client, with all its requests. Rejects with a DcacheError if a node does not reply. */
   async perform(client: string, prng: Prng, ask: Ask): Promise<void> {
     const places = DATABASES.map((database) => Buffer.from(keyIn(database, Buffer.from(`value of ${client}`))));
     if (!this.begun.has(client)) {

@@ -3,7 +3,7 @@ import type { Verdict } from './cluster.js';
 import type { RunReport } from './run.js';
 import type { Parameters } from './scenario/parameters.js';
 
-/** @param traced the reader has the trace already */
+/** @param traced Whether the trace has been printed already. */
 export function describeFailure({ seed, mode, verdict, parameters }: RunReport, traced = false): string {
   const what = `seed ${seed} (${mode}, ${parameters.nodes} nodes) failed: ${describeVerdict(verdict)}`;
   if (traced) return what;
@@ -31,7 +31,7 @@ export function describeSize({ strikes, nodes, workload, safetyMs }: Parameters)
   return `${strikes.length} mishaps, ${nodes} nodes, ${clients} clients, ${keys} keys${operations}, healed at ${safetyMs} ms`;
 }
 
-/** What goes wrong in the run, as it was drawn, and what is broken at the end. */
+/** Describes the drawn faults of the run, and the final violation. */
 export function describeSchedule({ parameters, verdict }: RunReport): string {
   const { ecc, strikes } = parameters;
   const code = ecc === undefined ? '' : `RS(${ecc.code.k},${ecc.code.m}), `;

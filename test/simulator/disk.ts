@@ -11,16 +11,19 @@ import { MemoryRaftLog, type StoredState } from '../raft/memory-raft-log.js';
 import type { FaultCounts } from './fault-counts.js';
 import { isWhole, type SnapshotFolder } from './snapshot-files.js';
 
-/** Thrown through the node's code when its process ends in the middle of a write. Nothing of that life goes on. */
+/**
+ * Thrown through the node's code when its process exits in the middle of a write, so that the incarnation does nothing
+ * more.
+ */
 export class CrashedInWrite extends Error {
   override readonly name = 'CrashedInWrite';
 }
 
-/** What a disk is told about the process that uses it. */
+/** The callbacks from a disk to the process that uses it. */
 export interface DiskUser {
-  /** A write has taken this long; the process stood still. */
+  /** Called when a write has blocked the process for this long. */
   onWritten(durationMs: number): void;
-  /** The process ends here. */
+  /** Called when the process must crash now. */
   crash(): void;
 }
 
@@ -58,7 +61,7 @@ export class SimDisk implements RaftLog {
     this.faults = faults;
   }
 
-  /** A process begins to use the disk. It finds what was durable. */
+  /** Attaches a new process, which finds the durable data. */
   mount(user: DiskUser): void {
     this.log = new MemoryRaftLog(this.durable);
     this.user = user;
@@ -93,7 +96,7 @@ export class SimDisk implements RaftLog {
     return index <= last.index && this.durable.entries[index - base.index - 1]?.term === term;
   }
 
-  /** Durable entries behind `index`. */
+  /** Returns the durable entries after `index`. */
   entriesAbove(index: number): readonly Entry[] {
     return this.durable.entries.filter((entry) => entry.index > index);
   }
@@ -215,7 +218,7 @@ export class SimDisk implements RaftLog {
   }
 }
 
-/** Whether a write changes nothing that Raft has to remember at once. */
+/** Returns whether a write changes nothing that Raft must persist at once. */
 function sameBallot(before: HardState, after: HardState | undefined): boolean {
   return after === undefined || (after.term === before.term && after.vote === before.vote);
 }

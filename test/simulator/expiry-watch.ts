@@ -5,16 +5,16 @@
  * After all faults have healed, a key's lifetime is checked too, wherever the clocks were before.
  */
 
-/** Clocks run at half the pace of the world at least. */
+/** Clocks run at no less than half the true rate. */
 const SLOWEST_PACE = 0.5;
-/** A new leader goes on from the last time in the log. */
+/** A new leader continues from the last time in the log. */
 const ELECTIONS_MS = 3_000;
 
 export class ExpiryWatch {
   private readonly fail: (invariant: string, details: string) => void;
-  /** By key, the newest version that somebody has seen. */
+  /** The newest version that any client has seen, by key. */
   private readonly newest = new Map<string, number>();
-  /** By key, the newest version of which it is known that it is gone. */
+  /** The newest version that is known to have expired, by key. */
   private readonly gone = new Map<string, number>();
   private misses = 0;
 
@@ -22,14 +22,14 @@ export class ExpiryWatch {
     this.fail = fail;
   }
 
-  /** Reads that found a key gone that had been there. */
+  /** The number of reads that found an existing key expired. */
   get expired(): number {
     return this.misses;
   }
 
   /**
-   * A key was written with that time to live at `nowMs`, and nothing goes wrong any more. Returns what takes the time at which a read was
-   * asked that has found it.
+   * Records a write with that TTL at `nowMs`, after all faults have healed. Returns a function that checks the start
+   * time of a read that found the key.
    */
   startLife(key: string, ttlMs: number, nowMs: number): (askedMs: number) => void {
     const overMs = nowMs + ttlMs / SLOWEST_PACE + ELECTIONS_MS;
@@ -52,7 +52,7 @@ export class ExpiryWatch {
     this.fail('I34: absolute times follow the corrected clock', `${what} is off by ${errorMs} ms`);
   }
 
-  /** A read begins. Returns what takes its answer: 0 when the key was missing, or the version of its value. */
+  /** Starts a read, and returns a function that takes its result: the version, or 0 if the key was missing. */
   startRead(key: string): (version: number) => void {
     const newest = this.newest.get(key) ?? 0;
     const gone = this.gone.get(key) ?? 0;
@@ -68,7 +68,7 @@ export class ExpiryWatch {
     };
   }
 
-  /** A write is done, or a read has found this. */
+  /** Records a version that a write or a read has returned. */
   onSeen(key: string, version: number): void {
     this.newest.set(key, Math.max(version, this.newest.get(key) ?? 0));
   }

@@ -33,10 +33,10 @@ export const RAFT_FAULTS = [
   'address taken by another cluster',
 ] as const;
 
-/** What befalls the connections between control threads, or those between main threads, alone. */
+/** Faults that affect only the control connections, or only the data links. */
 const DATA_LINK_FAULTS = ['control links cut', 'data link cut', 'data links stalled', 'data link reset'] as const;
 const MEMORY_FAULTS = ['bit flipped in a parity shard', 'bit flipped in a segment'] as const;
-/** It comes of what clients write, in runs in which they write more than fits. */
+/** It results from the clients' writes, in runs that write more than fits. */
 export const MEMORY_SHORT = 'node short of memory';
 const FAULTS_OF_SEVERAL = ['several nodes crashed', 'several nodes paused'] as const;
 
@@ -48,7 +48,7 @@ export const ZONE_CRASHED = 'whole zone crashed';
 
 /** In a third of the runs (scenario/ecc-parameters.ts). */
 export const ALL_STOPPED = 'all nodes stopped';
-/** They befall nodes that are stopped (ecc/value-folders.ts). */
+/** These affect nodes that are stopped (ecc/value-folders.ts). */
 const STOP_FAULTS = ['killed while it writes its values', 'old values put back'] as const;
 
 /** In runs with journals, which are more than a third (scenario/ecc-parameters.ts). */
@@ -82,14 +82,14 @@ export const ECC_FAULTS: readonly FaultKind[] = [
   FAULT_BEYOND_PROMISE,
 ];
 
-/** The kinds that there are in a mode. */
+/** The kinds of each mode. */
 export function faultsOf(mode: Mode): readonly FaultKind[] {
   return mode === 'raft' ? RAFT_FAULTS : ECC_FAULTS;
 }
 
 /**
- * No mishaps of a schedule: what befalls single messages is a matter of the network (scenario/network-parameters.ts), who comes to which
- * address one of whoever starts (scenario/address-parameters.ts), and some are drawn apart.
+ * The kinds that are not scheduled. Faults of single messages belong to the network (scenario/network-parameters.ts),
+ * address changes to the start of a process (scenario/address-parameters.ts), and some are drawn separately.
  */
 const NOT_SCHEDULED: readonly FaultKind[] = [
   'message lost',
@@ -106,14 +106,17 @@ const NOT_SCHEDULED: readonly FaultKind[] = [
   FAULT_BEYOND_PROMISE,
 ];
 
-/** The kinds of a mode that strike now and then, as the schedule of a run has it. */
+/** Returns the kinds of a mode that the schedule of a run injects. */
 export function strikesOf(mode: Mode): readonly FaultKind[] {
   return faultsOf(mode).filter((kind) => !NOT_SCHEDULED.includes(kind));
 }
 
-/** Their victim's memory is gone. */
+/** These destroy their victim's memory. */
 export const LOSING: readonly FaultKind[] = ['node crashed', 'several nodes crashed', 'disk lost'];
-/** The same, later: at some write, or when others have taken over, or the cluster has agreed to go on without it. */
+/**
+ * These destroy it later: at some write, or after a handover, or once the cluster has agreed to continue without the
+ * node.
+ */
 export const DOOMING: readonly FaultKind[] = [
   'crashed before a write',
   'crashed after a write',
@@ -121,12 +124,12 @@ export const DOOMING: readonly FaultKind[] = [
   'node removed and admitted again',
   'node stopped cleanly',
 ];
-/** Nobody is taken for gone because of them. */
+/** These never make a node appear dead. */
 export const HARMLESS: readonly FaultKind[] = ['clock jumped', 'leader moved on request', ...MEMORY_FAULTS];
-/** They befall more than one node. */
+/** These affect more than one node. */
 export const WIDE: readonly FaultKind[] = ['network split in two', 'link cut one way'];
 
-/** What a run of ecc mode goes for: memory that is lost, nodes that are held up, or both. */
+/** The focus of an ecc mode run: lost memory, stalled nodes, or both. */
 export const TROUBLES = ['losses', 'disturbances', 'both'] as const;
 export type Trouble = (typeof TROUBLES)[number];
 

@@ -27,7 +27,7 @@ const OTHER_BYTES = [10, 200, 200, 3_000];
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1').slice();
 
-/** What the history has of a request, for one field. */
+/** The history's record of a request, for one field. */
 export interface HashCall {
   readonly key: string;
   readonly input: KvInput;
@@ -40,7 +40,7 @@ export interface HashWork {
   readonly onReply: (reply: KvReply | DcacheError) => void;
 }
 
-/** What the history calls that which a key of the store holds: of a hash, its fields. */
+/** Returns the history keys of a store key, which for a hash are its fields. */
 export function historyKeysOf(storedKey: string): readonly string[] {
   return HASHES.includes(storedKey) ? FIELDS.map((field) => nameOf(storedKey, field)) : [storedKey];
 }
@@ -89,7 +89,7 @@ export class HashWorkload {
     }
   }
 
-  /** Everything that the history has of a hash. */
+  /** Returns all history keys of a hash. */
   readAll(hash: string): HashWork {
     const request = { type: 'get', key: bytes(hash), hash: { type: 'all' } } as const;
     const found = (reply: KvReply | DcacheError): ReadonlyMap<string, string> | undefined => {
@@ -174,7 +174,7 @@ export class HashWorkload {
     return this.change(hash, { type: 'set', fields: TWINS.map((name) => ({ name: bytes(name), value })) }, []);
   }
 
-  /** With fields that nobody reads. */
+  /** Pads the hash with fields that no client reads. */
   private fill(hash: string, prng: Prng): HashWork {
     const from = prng.below(OTHERS);
     const value = bytes('.'.repeat(prng.pick(OTHER_BYTES)));
@@ -188,7 +188,7 @@ export class HashWorkload {
     return this.change(hash, { type: 'remove', names }, []);
   }
 
-  /** Deletes it, or puts a string in its place, which is deleted in its turn some time. */
+  /** Deletes the hash, or replaces it with a string that is deleted later. */
   private end(hash: string, prng: Prng): HashWork {
     const key = bytes(hash);
     const calls = FIELDS.map((field): HashCall => {
@@ -215,7 +215,7 @@ export class HashWorkload {
   }
 }
 
-/** A string is there instead, so that no field is. */
+/** The key holds a string, so it has no fields. */
 function isMissing(reply: KvReply | DcacheError): boolean {
   return reply instanceof DcacheError && reply.code === 'WRONG_TYPE';
 }
@@ -225,7 +225,7 @@ function fieldsOf(reply: KvReply): readonly Field[] {
   return fieldsIn(reply.value ?? bytes(''));
 }
 
-/** Undefined: nobody knows. */
+/** Undefined stands for an unknown outcome. */
 function valuesOf(reply: KvReply | DcacheError, count: number): readonly (string | null)[] | undefined {
   if (isMissing(reply)) return valuesIn(null, count).map(() => null);
   if (reply instanceof DcacheError) return undefined;

@@ -17,20 +17,20 @@ export interface Violation {
   readonly atMs: number;
 }
 
-/** An entry as far as it matters whether two are the same. */
+/** The part of an entry that determines its identity. */
 interface Known {
   readonly term: number;
   readonly digest: string;
 }
 
 interface Committed extends Known {
-  /** Term of the node that first said so. */
+  /** The term of the node that first reported it. */
   readonly inTerm: number;
 }
 
 export const KEEPS_TO_ITSELF = 'a cluster keeps to itself';
 
-/** State hashes are compared at every index that this divides: between that, a difference has nowhere to hide for long. */
+/** State hashes are compared at every multiple of this index, which is often enough to find any difference. */
 const HASH_EVERY = 16;
 
 export class Invariants implements DiskObserver {
@@ -41,14 +41,14 @@ export class Invariants implements DiskObserver {
   /** By "index/term": the entry and the term before it. */
   private readonly logEntries = new Map<string, Known & { readonly previousTerm: number }>();
   private readonly committed: (Committed | undefined)[] = [];
-  /** Largest index that any state machine has applied: whoever asks from now on must see it. */
+  /** The largest index that any state machine has applied. Every later read must see it. */
   private highestApplied = 0;
   private readonly stateAt = new Map<number, string>();
-  /** Lost disks stay here: what was on them has counted. */
+  /** Lost disks stay here, because their contents counted towards quorums. */
   private readonly diskOfRaftId = new Map<number, SimDisk>();
   private readonly membership: MembershipOracle;
 
-  /** @param founders how many nodes found the cluster */
+  /** @param founders The number of founding nodes. */
   constructor(founders: number, now: () => number) {
     this.now = now;
     this.membership = new MembershipOracle(founders);
@@ -63,7 +63,7 @@ export class Invariants implements DiskObserver {
     return Math.max(0, this.committed.length - 1);
   }
 
-  /** Snapshots that a log has named: cut there or received. */
+  /** The number of snapshots that logs have recorded, whether taken or received. */
   get snapshots(): number {
     return this.snapshotCount;
   }
@@ -89,7 +89,10 @@ export class Invariants implements DiskObserver {
     this.fail('I0: a snapshot that the log names is durable', `node ${raftId} names ${name}, which is not on its disk`);
   }
 
-  /** Part of what is committed by then: it ends at a membership change, of whatever term, that is about to take effect. */
+  /**
+   * Whether the batch ends at a membership change, of any term, that is about to take effect, and so is only part of
+   * what is committed.
+   */
   onCommitDurable(disk: SimDisk, before: HardState, after: HardState): void {
     this.checkGrows(disk.identity()?.raftId ?? 0, before, after);
   }
@@ -114,7 +117,7 @@ export class Invariants implements DiskObserver {
     }
   }
 
-  /** A node says that it leads. */
+  /** Called when a node considers itself the leader. */
   onLeader(raftId: number, term: number, disk: SimDisk): void {
     const other = this.leaderOfTerm.get(term);
     if (other === raftId) return;
@@ -147,7 +150,7 @@ export class Invariants implements DiskObserver {
     }
   }
 
-  /** Of what is committed. */
+  /** Returns the term of a committed entry. */
   configurationBefore(index: number): ConfState {
     return this.membership.at(index - 1);
   }
@@ -177,18 +180,21 @@ export class Invariants implements DiskObserver {
     }
   }
 
-  /** A state machine has applied everything up to `index`. `stateHash` is costly, so it is only asked for now and then. */
+  /**
+   * Called when a state machine has applied everything up to `index`. `stateHash` is costly, so it is called only
+   * occasionally.
+   */
   onApplied(host: string, index: number, stateHash: () => string): void {
     this.highestApplied = Math.max(this.highestApplied, index);
     if (index % HASH_EVERY === 0) this.compareState(host, index, stateHash());
   }
 
-  /** What a read that is asked for now has to see. */
+  /** The index that a read starting now must see. */
   get readFloor(): number {
     return this.highestApplied;
   }
 
-  /** A node is told that it may answer a read, asked for when `floor` was the `readFloor`, at `index`. */
+  /** Called when a node may serve a read at `index`. `floor` was the `readFloor` when the read started. */
   onReadReady(host: string, index: number, floor: number): void {
     if (index < floor)
       this.fail('a read sees what was applied before it', `${host} may read at ${index}, not ${floor}`);
@@ -232,7 +238,9 @@ export class Invariants implements DiskObserver {
     this.fail('a leader commits entries of its term', `node ${raftId}: entry ${commit} of term ${committedTerm}`);
   }
 
-  /** Else it would take part by the membership before, after a restart, while others have dropped those who voted in that one. */
+  /**
+   * Otherwise it would use the previous membership after a restart, while others have dropped the voters of that one.
+   */
   private checkMembershipDurable(disk: SimDisk, raftId: number, { type, index }: Entry): void {
     const { commit } = disk.durableHardState;
     if (type === 'normal' || commit >= index) return;
@@ -263,7 +271,7 @@ export class Invariants implements DiskObserver {
     }
   }
 
-  /** A node that has what is committed never writes something else over it. */
+  /** A node never overwrites a committed entry. */
   private checkNotReplaced(raftId: number, entry: Entry): void {
     const known = this.committed[entry.index];
     if (known !== undefined && known.term < entry.term && known.inTerm <= entry.term) {

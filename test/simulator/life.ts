@@ -35,11 +35,11 @@ import { MachineClock, SimThread } from './thread.js';
 import { NO_COMPRESSION } from '../../src/actors/compression/packed-writes.js';
 import { NodeSettings } from '../../src/node/node-settings.js';
 
-/** What a process that ends gives its sockets to send what they hold. */
+/** The time that an exiting process gives its sockets to flush. */
 const LAST_ANSWERS_MS = 5;
 
 export interface LifeWorld extends PeerWorld, RequestWorld {
-  /** Of its cluster. */
+  /** The identity of its cluster. */
   readonly name: string;
   readonly parameters: Parameters;
   readonly invariants: Invariants;
@@ -48,7 +48,7 @@ export interface LifeWorld extends PeerWorld, RequestWorld {
   readonly mode: SimMode;
   onEvent(host: string, event: ControlEvent): void;
   onLife(life: Life): void;
-  /** Its life is over. */
+  /** Called when the incarnation ends. */
   onEnded(host: string): void;
 }
 
@@ -56,15 +56,15 @@ export interface LifeOptions {
   readonly host: string;
   readonly nodeIdentity: NodeIdentity;
   readonly founders: readonly Founder[];
-  /** As --replace has it: with an empty disk it takes the place of the node that had its name at another address. */
+  /** As with --replace, a node with an empty disk replaces the one that had its name at another address. */
   readonly replaces: boolean;
   readonly disk: SimDisk;
   readonly clock: WallClock;
-  /** Of both threads' monotonic clocks. */
+  /** The rate of both threads' monotonic clocks. */
   readonly clockRate: number;
   readonly prng: Prng;
   readonly memoryRules: MemoryRules;
-  /** The disk ends the process. */
+  /** Called when the disk crashes the process. */
   readonly crash: () => void;
 }
 
@@ -88,13 +88,13 @@ export class Life implements PeerListener {
   readonly nodeReport: NodeReport;
   private readonly settings: NodeSettings;
   private readonly service: RpcServer;
-  /** As the main thread knows it. */
+  /** The view of the main thread. */
   view: ClusterView | undefined;
   private readonly world: LifeWorld;
   private readonly toControl: Hop;
   private readonly toData: Hop;
   private events: ControlEvent[] = [];
-  /** By ticket of the question. */
+  /** The pending reads by ticket. */
   private readonly readFloors = new Map<number, number>();
   /** Grows while the main thread runs. */
   private pulse = 0;
@@ -196,7 +196,7 @@ export class Life implements PeerListener {
     return this.control;
   }
 
-  /** What answers client requests: the main thread. */
+  /** The main thread's handler of client requests. */
   get requestListener(): RequestListener {
     const execute = (request: KvRequest, timeoutMs: number, forwarded: boolean): Promise<KvReply> =>
       this.execute(request, timeoutMs, forwarded);
@@ -226,8 +226,8 @@ export class Life implements PeerListener {
   }
 
   /**
-   * What a node does first on SIGTERM: others take over what it leads, Raft before its groups. Calls `onLeft` once, unless the process ends
-   * before.
+   * Hands over the Raft leadership and then the groups, as a node first does on SIGTERM. Calls `onLeft` once, unless
+   * the process exits first.
    */
   leave(onLeft: () => void): void {
     const { dataThread, controlThread } = this;
@@ -237,8 +237,8 @@ export class Life implements PeerListener {
   }
 
   /**
-   * Drains and ends, as a node does on SIGTERM then: what is under way is answered, leadership handed over. Calls `onStopped` once,
-   * unless the process ends before.
+   * Drains and exits, as a node then does on SIGTERM: it answers the requests in flight and transfers the leadership.
+   * Calls `onStopped` once, unless the process exits first.
    */
   stop(maxWaitMs: number, onStopped: () => void): void {
     const { dataThread, controlThread } = this;
@@ -247,7 +247,7 @@ export class Life implements PeerListener {
       const finish = (): void => {
         stopWaiting();
         this.plane.stop();
-        // The last answers leave.
+        // The last replies are sent.
         dataThread.after(LAST_ANSWERS_MS, onStopped);
       };
       const stopWaiting = dataThread.after(maxWaitMs, finish);
@@ -255,7 +255,7 @@ export class Life implements PeerListener {
     });
   }
 
-  /** Both threads end where they stand. */
+  /** Stops both threads immediately. */
   end(): void {
     this.controlThread.end();
     this.dataThread.end();
@@ -264,7 +264,10 @@ export class Life implements PeerListener {
     this.world.onEnded(this.host);
   }
 
-  /** What a session asks whose node it has reached. Requests go past it: it measures them by the clock of the real world. */
+  /**
+   * The service from which a session learns the node's cluster. Requests bypass it, because it times them with the real
+   * clock.
+   */
   private newService(mode: Mode): RpcServer {
     const currentView = (): ClusterView | undefined => this.view;
     const plane: KvPlane = {
@@ -285,7 +288,7 @@ export class Life implements PeerListener {
     for (const ticket of requests.reads) this.readFloors.set(ticket, this.world.invariants.readFloor);
     this.toControl.send(() => {
       this.control.submit(requests);
-      // What was emitted on the way comes before the answer.
+      // Events that were emitted meanwhile precede the reply.
       this.sendEvents();
       this.toData.send(onTaken);
     });

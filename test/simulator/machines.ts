@@ -10,14 +10,14 @@ import type { SimNode } from './node.js';
 
 export interface Machine {
   readonly addresses: DefaultNode;
-  /** The node that is at home there, whether it runs or not. */
+  /** The node that is assigned to the machine, whether or not it runs. */
   node: SimNode | undefined;
-  /** The cluster of the last one. */
+  /** The cluster of the last node on it. */
   cluster: string | undefined;
 }
 
 export class Machines {
-  /** Who listens at which data address. */
+  /** The listeners by data address. */
   readonly dataLinks = new Map<string, SimDataLinks>();
   private readonly all: readonly Machine[];
   private readonly byAddress = new Map<string, Machine>();
@@ -38,21 +38,21 @@ export class Machines {
     return this.byAddress.get(address)?.node;
   }
 
-  /** One on which nobody has been. */
+  /** Returns a machine that has never been used. */
   unused(): Machine {
     const machine = this.all.find(({ cluster }) => cluster === undefined);
     assert(machine !== undefined, 'there are more machines than a run needs');
     return machine;
   }
 
-  /** One that a node has left, if there is any: rather one of another cluster than of `cluster`. */
+  /** Returns a vacated machine if there is one, preferably from a cluster other than `cluster`. */
   vacant(cluster: string, prng: Prng): Machine {
     const left = this.all.filter((machine) => machine.node === undefined && machine.cluster !== undefined);
     const ofOthers = left.filter((machine) => machine.cluster !== cluster);
     return prng.pick(ofOthers.length > 0 ? ofOthers : [...left, this.unused()]);
   }
 
-  /** Whether a node of another cluster has left one behind. @param cluster not that one */
+  /** Returns whether a cluster other than `cluster` has vacated a machine. */
   hasVacantOfOthers(cluster: string): boolean {
     return this.all.some((machine) => machine.node === undefined && (machine.cluster ?? cluster) !== cluster);
   }

@@ -11,7 +11,7 @@ import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../src/store/r
 import type { Reach } from './reach.js';
 
 const KEYS = 3;
-/** So that some are older than a change of primary. */
+/** Enough misses are kept for some to predate a failover. */
 const REMEMBERED = 12;
 
 interface Miss {
@@ -20,7 +20,7 @@ interface Miss {
   readonly toldAt: number;
 }
 
-/** What to ask for, and what takes the answer. */
+/** A request, and the function that takes its reply. */
 export interface Making {
   readonly request: KvRequest;
   readonly onReply: (reply: KvReply) => void;
@@ -29,9 +29,9 @@ export interface Making {
 export class MakerWatch {
   private readonly fail: (invariant: string, details: string) => void;
   private readonly reach: Reach;
-  /** Counts what is asked and told, in the order in which it happens. */
+  /** A logical clock that orders requests and replies. */
   private now = 0;
-  /** By key, when the last write that is known to be done was asked for. */
+  /** The start time of the last acknowledged write, by key. */
   private readonly written = new Map<number, number>();
   private readonly misses: Miss[] = [];
 

@@ -12,7 +12,7 @@ interface InForce {
 export class MembershipOracle {
   private readonly history: InForce[];
 
-  /** @param founders how many nodes found the cluster; their raft ids are 1, 2, ... */
+  /** @param founders The number of founding nodes. Their Raft IDs are 1, 2, ... */
   constructor(founders: number) {
     const voters = Array.from({ length: founders }, (_, i) => i + 1);
     this.history = [{ from: 0, conf: { ...EMPTY_CONF_STATE, voters } }];
@@ -35,8 +35,8 @@ export class MembershipOracle {
   }
 
   /**
-   * Whether a quorum holds entry `index`: of a configuration that its leader may have gone by, which is that of some entry
-   * before, since a change takes effect when it is applied and at most one is under way.
+   * Returns whether a quorum holds entry `index`, in a configuration that its leader may have used. That is the
+   * configuration of some earlier entry, since a change takes effect when it is applied and at most one is pending.
    */
   quorumHolds(index: number, holds: (raftId: number) => boolean): boolean {
     const newest = this.history.findLastIndex(({ from }) => from <= index);

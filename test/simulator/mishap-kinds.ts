@@ -8,7 +8,7 @@ import type { World } from './world.js';
 
 export interface MishapContext {
   readonly world: World;
-  /** Of this one mishap. */
+  /** The random stream of this fault. */
   readonly prng: Prng;
   /** Runs `end` after some time, unless everything is healed by then. */
   endLater(end: () => void): void;
@@ -18,9 +18,9 @@ export interface MishapContext {
 
 export interface Mishap {
   readonly fault: FaultKind;
-  /** `when it happens`: by whoever sees to it. A crash in a write happens only when there is a write. */
+  /** With `when it happens`, the code that triggers the fault counts it. A crash in a write needs a write. */
   readonly counted: 'here' | 'when it happens';
-  /** False when it cannot happen to that victim now. */
+  /** Returns false if the fault cannot affect that victim now. */
   strike(context: MishapContext, victim: SimNode): boolean;
 }
 
@@ -116,7 +116,7 @@ export const MISHAPS: readonly Mishap[] = [
     const { maxClockJumpMs, maxDurationMs } = world.parameters.faults;
     const byMs = prng.between(-maxClockJumpMs, maxClockJumpMs);
     victim.clock.jump(byMs);
-    // Half of them are set right again, also when everything else is healed.
+    // Half of the clocks are corrected again, even if everything else is healed.
     if (prng.chance(1, 2)) world.time.after(prng.between(1, maxDurationMs), () => victim.clock.jump(-byMs));
     return true;
   }),
@@ -130,7 +130,7 @@ export const MISHAPS: readonly Mishap[] = [
 
 type Direction = readonly [from: string, to: string];
 
-/** Nodes, and clients as well: they are on one side or the other. */
+/** Returns nodes and clients, since a partition divides both. */
 function allHosts(world: World): string[] {
   const clients = Array.from({ length: world.parameters.workload.clients }, (_, i) => `c${i + 1}`);
   return [...world.nodes.map(({ host }) => host), ...clients];
@@ -188,7 +188,7 @@ function mayLoseDisk(world: World, victim: SimNode): boolean {
   const missing = world.nodes.filter(
     ({ disk, beingReplaced }) => beingReplaced || !leader.confState.voters.includes(disk.identity()?.raftId ?? 0),
   );
-  // With so many gone the others could take themselves for the founders of a new cluster.
+  // With so many nodes wiped, they could bootstrap a new cluster.
   if (missing.length + 1 > Math.floor((world.nodes.length - 1) / 2)) return false;
   return world.nodes.every(({ life }) => {
     const status = life?.control.status();

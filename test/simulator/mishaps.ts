@@ -21,7 +21,7 @@ export class Mishaps {
     this.kinds = new Map(world.mode.mishaps.map((mishap) => [mishap.fault, mishap]));
   }
 
-  /** Begins to make trouble. */
+  /** Starts injecting faults. */
   start(): void {
     const { parameters, time } = this.world;
     for (const strike of parameters.strikes) {
@@ -31,7 +31,7 @@ export class Mishaps {
     }
   }
 
-  /** Everything works again, and goes on to. */
+  /** Heals all faults permanently. */
   healEverything(): void {
     this.healed = true;
     const { world } = this;

@@ -14,7 +14,7 @@ export function maybeMove(world: World, node: SimNode, prng: Prng): void {
   const { movingPercent } = parameters.addresses;
   if (movingPercent === 0 || !prng.chance(movingPercent, 100)) return;
   const others = world.nodes.filter((other) => other !== node);
-  // One that looks for a place asks at the addresses that it was told, and nowhere else.
+  // A joining node contacts only its configured addresses.
   if (!others.every(hasPlace)) return;
   const down = others.filter(({ life }) => life === undefined);
   if (down.length > 0 && hasPlace(node) && prng.chance(1, 2)) node.changePlaces(prng.pick(down));

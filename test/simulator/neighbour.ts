@@ -11,13 +11,13 @@ import { SimCluster } from './cluster.js';
 import { Trace } from './trace.js';
 import { World } from './world.js';
 
-/** A new one is founded when a node of the first has moved away, but not before this. */
+/** A new cluster is founded when a node of the first has moved away, but not before this time. */
 const FOUNDED_FROM_MS = 800;
 const LOOK_EVERY_MS = 50;
 /** How often one of its nodes is restarted, and moves. */
 const RESTART_EVERY_MS = 500;
 const NAME = 'its neighbour';
-/** So that its clients write other values than those of the first. */
+/** This makes its clients write other values than those of the first cluster. */
 const FIRST_CLIENT = 101;
 const CLIENTS = 2;
 const KEYS = 4;
@@ -26,11 +26,11 @@ export interface NeighbourDeps {
   readonly seed: number;
   readonly print: ((line: string) => void) | undefined;
   readonly logger: Logger | undefined;
-  /** It begins to be. */
+  /** Starts the cluster. */
   onBegun(neighbour: SimCluster): void;
 }
 
-/** Lets the neighbour of `first` come, if the run has one. */
+/** Schedules the neighbour of `first`, if the run has one. */
 export function expectNeighbour(first: World, deps: NeighbourDeps): void {
   const { time, machines, parameters } = first;
   const begin = (): void => {
@@ -55,7 +55,7 @@ export function expectNeighbour(first: World, deps: NeighbourDeps): void {
   if (parameters.addresses.neighbour === 'founded') time.at(FOUNDED_FROM_MS, look);
 }
 
-/** Small, and nothing happens to it but that its nodes are restarted in turn and move to where those of the other were. */
+/** The neighbour is small and has no faults, except that its nodes restart in turn and move to vacated machines. */
 function parametersOf(parameters: Parameters): Parameters {
   const { workload, ecc, safetyMs, nodes, addresses } = parameters;
   const strikes: Strike[] = [];

@@ -15,10 +15,10 @@ export class Network {
   private readonly prng: Prng;
   private readonly faults: FaultCounts;
   private parameters: NetworkParameters;
-  /** "from>to" of the directions that let nothing through, and how many cuts lie on each. */
+  /** The number of cuts on each direction "from>to". */
   private readonly cuts = new Map<string, number>();
   private readonly cutsAlone = new Set<string>();
-  /** Directions that hold everything up, and what they hold. */
+  /** The stalled directions, with their delayed packets. */
   private readonly stalls = new Map<string, (() => void)[]>();
   /** When the last packet of each ordered direction arrives. */
   private readonly lastArrivalMs = new Map<string, number>();
@@ -35,7 +35,7 @@ export class Network {
     this.cuts.set(direction, (this.cuts.get(direction) ?? 0) + 1);
   }
 
-  /** Takes one cut away. */
+  /** Removes one cut. */
   mend(from: string, to: string): void {
     const direction = `${from}>${to}`;
     const cuts = this.cuts.get(direction) ?? 0;
@@ -43,13 +43,13 @@ export class Network {
     else this.cuts.delete(direction);
   }
 
-  /** From now on what would arrive waits for `release`. */
+  /** Delays all packets until `release`. */
   stall(from: string, to: string): void {
     const direction = `${from}>${to}`;
     if (!this.stalls.has(direction)) this.stalls.set(direction, []);
   }
 
-  /** What has been held up arrives, in order. */
+  /** Delivers the delayed packets in order. */
   release(from: string, to: string): void {
     const direction = `${from}>${to}`;
     const held = this.stalls.get(direction) ?? [];
@@ -77,13 +77,16 @@ export class Network {
     return !this.cuts.has(direction) && !this.cutsAlone.has(direction);
   }
 
-  /** The same for data links, which have no part in cuts of this network alone; at once, or not at all for now. */
+  /**
+   * The same check for data links, which cuts of only this network do not affect. A packet either passes at once or not
+   * at all.
+   */
   passes(from: string, to: string): boolean {
     const direction = `${from}>${to}`;
     return !this.cuts.has(direction) && !this.stalls.has(direction);
   }
 
-  /** From now on nothing of this network goes that way, but data links are as they were. */
+  /** Cuts one direction of this network, but not of the data links. */
   cutAlone(from: string, to: string): void {
     this.cutsAlone.add(`${from}>${to}`);
   }
@@ -92,23 +95,23 @@ export class Network {
     this.cutsAlone.delete(`${from}>${to}`);
   }
 
-  /** Both ways, as a connection needs it. */
+  /** Returns whether both directions are open, as a connection needs. */
   connects(a: string, b: string): boolean {
     return this.reaches(a, b) && this.reaches(b, a);
   }
 
-  /** A time that a packet may take. */
+  /** Draws the latency of a packet. */
   delayMs(): number {
     const { minDelayMs, maxDelayMs } = this.parameters;
     return minDelayMs + ((maxDelayMs - minDelayMs) * this.prng.below(1000)) / 1000;
   }
 
-  /** How long it takes to notice that nobody is there any more. */
+  /** Draws how long it takes to notice that a peer is gone. */
   noticeMs(): number {
     return this.prng.between(1, this.parameters.maxNoticeMs);
   }
 
-  /** False when the packet is lost. `departMs`: when it leaves, not before now. */
+  /** Returns false if the packet is lost. `departMs` is its departure time, which is not in the past. */
   send(from: string, to: string, kind: PacketKind, departMs: number, deliver: () => void): boolean {
     if (!this.reaches(from, to)) return false;
     const { lossPerMille, doublePerMille, callLossPerMille } = this.parameters;
@@ -143,7 +146,7 @@ export class Network {
       this.lastArrivalMs.set(direction, arrivalMs);
     }
     this.time.at(arrivalMs, () => {
-      // What was under way when the cut came is lost with it, but for stragglers: they were held up behind it.
+      // Messages in flight are lost in the partition, except stragglers, which are only delayed.
       if (!late && !this.reaches(from, to)) return;
       const held = this.stalls.get(`${from}>${to}`);
       if (held === undefined) deliver();

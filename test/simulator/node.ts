@@ -13,15 +13,15 @@ import { locationOf } from './ecc/sim-locations.js';
 import { Life, type LifeWorld } from './life.js';
 import type { Machine } from './machines.js';
 
-/** How long a stopping process may go on answering. */
+/** How long a stopping process may keep serving. */
 const MAX_DRAIN_MS = 1_000;
 
 export interface NodeOptions {
   readonly host: string;
   readonly machine: Machine;
-  /** As whoever starts a process knows them then. */
+  /** Returns the addresses that an operator would know when starting the process. */
   readonly founders: () => readonly Founder[];
-  /** The node may move then. */
+  /** Called before a start, when the node may move. */
   readonly beforeStart: (node: SimNode) => void;
   readonly prng: Prng;
   readonly newDisk: () => SimDisk;
@@ -30,9 +30,9 @@ export interface NodeOptions {
 export class SimNode {
   readonly host: string;
   readonly clock: WallClock;
-  /** An administrator works on it. */
+  /** Whether an administrator is working on it. */
   beingReplaced = false;
-  /** Whether that has ever begun. */
+  /** Whether an administrator has ever started to. */
   hasBeenTakenOut = false;
   private readonly world: LifeWorld;
   private readonly options: NodeOptions;
@@ -108,13 +108,13 @@ export class SimNode {
     this.currentLife.start();
   }
 
-  /** The process ends at once, whatever it is doing. */
+  /** Kills the process immediately. */
   crash(): void {
     this.currentLife?.end();
     this.currentLife = undefined;
   }
 
-  /** The process is asked to end. Calls `onStopped` when it has, unless it crashes before. */
+  /** Stops the process gracefully. Calls `onStopped` when it has exited, unless it crashes first. */
   stop(onStopped: () => void): void {
     const life = this.currentLife;
     life?.stop(this.options.prng.between(1, MAX_DRAIN_MS), () => {
@@ -124,7 +124,7 @@ export class SimNode {
     });
   }
 
-  /** The same, once others have taken over what it leads. */
+  /** Stops it after other nodes have taken over what it leads. */
   leave(onStopped: () => void): void {
     const life = this.currentLife;
     life?.leave(() => {
@@ -132,7 +132,7 @@ export class SimNode {
     });
   }
 
-  /** To another machine, with its disk. */
+  /** Moves the node to another machine, with its disk. */
   move(machine: Machine): void {
     assert(this.currentLife === undefined, 'a node moves while nothing runs');
     this.machine.node = undefined;
@@ -140,7 +140,7 @@ export class SimNode {
     this.hasMoved = true;
   }
 
-  /** Each goes to the machine of the other. */
+  /** Swaps the machines of two nodes. */
   changePlaces(other: SimNode): void {
     assert(other.currentLife === undefined, 'a node moves while nothing runs');
     const { machine } = this;
@@ -157,7 +157,7 @@ export class SimNode {
     this.machine = machine;
   }
 
-  /** An empty disk takes the place of the old one. */
+  /** Replaces the disk with an empty one. */
   loseDisk(): void {
     assert(this.currentLife === undefined, 'a disk is lost while nothing runs');
     this.currentDisk = this.options.newDisk();

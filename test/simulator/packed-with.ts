@@ -17,7 +17,7 @@ export function packedWith({ index, table, checksBytes }: PartitionStore): Reado
     const offset = offsetOf(cursor.location);
     view.read(segment.bytes, offset);
     if (view.kind !== RECORD_PACKED) continue;
-    // A flipped bit could make another number of it.
+    // A flipped bit could change the number.
     if (checksBytes && segment.state === 'sealed' && !segment.isAsNoted(offset, view.sizeBytes)) continue;
     const number = dictionaryOf(view.bytes, view.keyEnd);
     counts.set(number, (counts.get(number) ?? 0) + 1);

@@ -17,21 +17,21 @@ import type { Network } from './network.js';
 import type { VirtualTime } from './virtual-time.js';
 
 const HELLO_TIMEOUT_MS = 1_000;
-/** A stream on which nothing moves for that long is taken for broken. */
+/** A stream without progress for this long is considered broken. */
 const STREAM_TIMEOUT_MS = 2_000;
 const FIRST_PAUSE_MS = 50;
 const LONGEST_PAUSE_MS = 1_000;
 
-/** One life of a node, as it listens on its control port. */
+/** One incarnation of a node, as the listener on its control port. */
 export interface PeerListener extends Party {
   readonly cluster: string;
   readonly handler: PeerHandler;
 }
 
-/** The place of a control address. */
+/** Returns the host of a control address. */
 export interface PeerPort {
   readonly host: string;
-  /** Whoever listens there now. */
+  /** Returns the current listener at the address. */
   readonly listener: PeerListener | undefined;
 }
 
@@ -40,14 +40,14 @@ export interface PeerWorld {
   readonly network: Network;
   peerPort(controlAddress: string): PeerPort;
   onDefect(host: string, error: unknown): void;
-  /** A node has found a peer that it takes for one of its cluster. */
+  /** Called when a node accepts a peer as a member of its cluster. */
   onLinked(host: string, peer: PeerListener): void;
   onReceived(host: string, message: PeerMessage): void;
   onControl(host: string, message: ControlMessage): void;
   onSnapshotSent(host: string, message: SnapshotMessage): void;
 }
 
-/** One connection, to one life of the peer. */
+/** One connection to one incarnation of the peer. */
 interface Session {
   readonly listener: PeerListener;
   readonly nodeIdentity: NodeIdentity;
@@ -65,7 +65,7 @@ export class SimPeerTransport implements PeerTransport {
   private readonly world: PeerWorld;
   private readonly self: Party;
   private readonly prng: Prng;
-  /** Called with what leaves, before it does. */
+  /** Called with each message before it is sent. */
   private readonly onSend: (message: PeerMessage) => void;
   private readonly links = new Map<number, Link>();
   private handler: PeerHandler | undefined;
@@ -176,7 +176,7 @@ export class SimPeerTransport implements PeerTransport {
     }
   }
 
-  /** Breaks one connection that stands, if there is any. */
+  /** Breaks one open connection, if there is any. */
   breakOne(prng: Prng): boolean {
     const standing = [...this.links.values()].filter(({ session }) => session !== undefined);
     if (standing.length === 0) return false;
@@ -247,7 +247,7 @@ export class SimPeerTransport implements PeerTransport {
     if (!sent && !network.reaches(host, listener.host)) this.breakSoon(link, session);
   }
 
-  /** On the peer's thread, which looks each time whether it still listens to this node, as the real one does. */
+  /** Runs on the peer's thread, which checks each time whether it still accepts this node, as the real one does. */
   private receive(link: Link, session: Session, deliver: (listener: PeerListener) => void): void {
     const { handler } = session.listener;
     try {

@@ -38,7 +38,7 @@ import { leftoversIn } from '../support/leftovers.js';
 /** New dictionaries stop after this time, because their entries can keep a slow follower behind forever. */
 const DICTIONARIES_AFTER_HEALING_MS = 20_000;
 
-/** The state machine of the node, watched. */
+/** The node's state machine, with checks. */
 class WatchedStateMachine extends StateMachine {
   private readonly host: string;
   private readonly invariants: Invariants;
@@ -65,12 +65,12 @@ class WatchedStateMachine extends StateMachine {
   }
 }
 
-/** Both keep the same promises: what fails on one alone is a defect of the store. */
+/** Both stores give the same guarantees, so a failure with only one of them is a bug in that store. */
 function newStore(kind: StoreKind, packer: ValuePacker, keyEvents: KeyEventBuffer): KvStore {
   return kind === 'map' ? new MapStore() : new SegmentKvStore({ packer, keyEvents });
 }
 
-/** Put together as in src/node/raft-plane.ts. */
+/** It is wired as in src/node/raft-plane.ts. */
 export class RaftSimPlane implements SimPlane {
   readonly map = undefined;
   readonly stateMachine: StateMachine;
@@ -149,7 +149,7 @@ export class RaftMode implements SimMode {
   readonly keysToRead = [];
   readonly faults = RAFT_FAULTS;
   private readonly world: World;
-  /** By host, of the life that runs. */
+  /** The running incarnation's state, by host. */
   private readonly planes = new Map<string, RaftSimPlane>();
   private readonly dictionaries = new DictionaryCounts();
 
@@ -168,7 +168,7 @@ export class RaftMode implements SimMode {
   }
 
   onEvent(_host: string, event: ControlEvent): void {
-    // What else control sides do is watched by world.invariants.
+    // world.invariants checks everything else that control sides do.
     if (event.type === 'dictionaries') this.dictionaries.onDictionaries(event.dictionaries);
   }
 
@@ -177,11 +177,11 @@ export class RaftMode implements SimMode {
   }
 
   onPeerMessage(): void {
-    // Votes stay as they are, whoever is away.
+    // Voters do not change when a node is down.
   }
 
   onHealed(): void {
-    // There is nothing in this mode that is not healed with the network and the nodes.
+    // Healing the network and the nodes heals everything in this mode.
   }
 
   onEnded(host: string): void {
@@ -189,7 +189,7 @@ export class RaftMode implements SimMode {
   }
 
   check(): void {
-    // What has to hold is looked at where it happens: by disks, control sides and state machines.
+    // The invariants are checked where they apply: in disks, control sides and state machines.
   }
 
   disagreement(): string | undefined {

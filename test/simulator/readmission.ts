@@ -9,7 +9,10 @@ import type { World } from './world.js';
 
 const PAUSE_MS = 200;
 
-/** Resolves when the node has been started again, or stays since the others have no room for its places. Never rejects. */
+/**
+ * Resolves when the node has been restarted, or stays because the others have no capacity for its positions. It never
+ * rejects.
+ */
 export async function readmit(world: World, node: SimNode): Promise<void> {
   const { host } = node;
   if (!(await untilInForce(world, (control) => control.removeNode(host), 'NOT_A_MEMBER'))) return;
@@ -22,8 +25,8 @@ export async function readmit(world: World, node: SimNode): Promise<void> {
 }
 
 /**
- * @param already the refusal that says that the step was in force before, its answer having been lost
- * @returns whether it is in force; false where it is refused for good
+ * @param already The refusal which means that the step had taken effect and its reply was lost.
+ * @returns Whether the step is in effect, which is false if it is refused permanently.
  */
 async function untilInForce(world: World, step: Step, already: DcacheError['code']): Promise<boolean> {
   for (;;) {

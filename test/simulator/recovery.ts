@@ -8,7 +8,10 @@ import { HASH_KEYS } from './hashes.js';
 import type { World } from './world.js';
 import { pause } from './administrator.js';
 
-/** Longer than any timeout of a node (joining waits longest), so that what was lost before the heal has been given up. */
+/**
+ * This exceeds every timeout of a node, of which joining is the longest, so that requests lost before the healing have
+ * timed out.
+ */
 const BOUND_MS = 60_000;
 const LOOK_EVERY_MS = 100;
 const MAX_RETRIES = 400;
@@ -17,7 +20,7 @@ const PAUSE_MS = 50;
 
 export interface Recovery {
   readonly ended: boolean;
-  /** What has not come about within the bound; undefined when all has. */
+  /** Returns what has not happened within the bound, or undefined. */
   readonly problem: string | undefined;
 }
 
@@ -39,7 +42,8 @@ export function recover(world: World, clients: readonly SimClient[]): Recovery {
   void world.queue.finish();
   void world.transactions.finish();
   const look = (): void => {
-    // Asked in any case: nodes whose cap cannot hold their part end the run, and refuse what the clients try.
+    // This is always checked, because nodes whose memory limit cannot hold their share end the run and refuse all
+    // requests.
     const disagreement =
       world.mode.disagreement() ??
       world.users.disagreement(world.nodes.map(({ host }) => host)) ??
@@ -61,12 +65,12 @@ export function recover(world: World, clients: readonly SimClient[]): Recovery {
 }
 
 /**
- * Until some operations in a row have been done. What an election interrupts is refused or unknown, so it tries on. A full cluster refuses
- * writes, and deletes make room again: so the client deletes what it could not write.
+ * Runs until several consecutive operations have succeeded. An election may make some fail, so it retries. A full
+ * cluster refuses writes, so the client deletes the keys that it could not write, which frees memory.
  */
 async function serve(world: World, client: SimClient, keys: readonly string[]): Promise<void> {
   for (const key of keys) {
-    // What is lost is refused at once, until it has been given up.
+    // Requests for lost data are refused at once, until the loss has been declared.
     while ((await client.perform({ key, input: { type: 'get' } }, MAX_RETRIES)) !== 'done')
       await pause(world, PAUSE_MS);
   }

@@ -10,7 +10,7 @@ import { asScript } from './as-script.js';
 
 export interface Rephrased {
   readonly request: KvRequest;
-  /** What the answer means for the operation, or the error that a refusal is. */
+  /** Converts the reply to the operation's result, or a refusal to its error. */
   readonly meaning: (reply: KvReply) => KvReply | DcacheError;
 }
 
@@ -47,13 +47,13 @@ function differently(request: KvRequest): Rephrased {
   }
 }
 
-/** The same, but for a transaction of one request now and then. */
+/** Returns the same request, or occasionally a transaction that contains only it. */
 export function maybeAlone(request: KvRequest, prng: Prng): Rephrased {
   const told = { request, meaning: asTold };
   return prng.chance(1, ONE_IN) ? alone(told) : told;
 }
 
-/** As a transaction of one request. */
+/** Wraps a request in a transaction. */
 function alone({ request, meaning }: Rephrased): Rephrased {
   if (!('key' in request) || request.type === 'transaction') return { request, meaning };
   return {

@@ -14,7 +14,7 @@ import { call, type Party } from './call.js';
 import type { Network } from './network.js';
 import { tell } from '../support/callers.js';
 
-/** A node answers within the request's own time; this is for the way there and back. */
+/** A node replies within the request's timeout. This allows for the round trip. */
 const GRACE_MS = 100;
 
 export interface RequestListener extends Party {
@@ -34,7 +34,7 @@ export interface RequestWorld {
   readonly holdRequest?: ((host: string, request: KvRequest) => Promise<void>) | undefined;
   requestPort(clientAddress: string): RequestPort;
   onDefect(host: string, error: unknown): void;
-  /** Somebody believes what a node has answered. */
+  /** Called when a client accepts a node's reply. */
   onAnswered(host: string, by: RequestListener): void;
 }
 
@@ -51,7 +51,7 @@ export class RequestSender implements Forwarder {
     this.bond = bond;
   }
 
-  /** Of a node, to the node that leads. */
+  /** Forwards a request from a node to the primary. */
   forward(clientAddress: string, request: KvRequest, timeoutMs: number, caller: Caller): void {
     const { host, thread } = this.self;
     const send = (): void => tell(caller, this.execute(clientAddress, request, timeoutMs, true));
@@ -74,7 +74,7 @@ export class RequestSender implements Forwarder {
       network,
       from: this.self,
       toHost: port.host,
-      // Its connection is with this one, and with nobody who comes after it.
+      // The connection is to this incarnation, not to a later one.
       listener: () => (listener.thread.alive ? listener : undefined),
       serve: async () => {
         if (!isFor(meant, listener)) return undefined;
@@ -106,7 +106,7 @@ export class RequestSender implements Forwarder {
   }
 }
 
-/** What the first message of a session is asked. */
+/** Checks the first message of a session. */
 function isFor(clusterId: string, { service }: RequestListener): boolean {
   try {
     service.checkCluster(clusterId);

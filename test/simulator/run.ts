@@ -29,13 +29,13 @@ export interface RunReport {
   readonly notDone: number;
   readonly committedEntries: number;
   readonly leaders: number;
-  /** Named in a log, and begun to be sent to a peer. */
+  /** The numbers of snapshots that were recorded in a log, and that were sent to a peer. */
   readonly snapshots: number;
   readonly snapshotsSent: number;
   readonly faults: FaultCounts;
-  /** What was lost beyond what is promised, so that the run ended early. */
+  /** Describes the loss beyond the fault tolerance that ended the run early. */
   readonly beyondPromise: string | undefined;
-  /** What was done and looked at; the same names in every run of a mode. */
+  /** The counts of actions and checks, with the same names in every run of a mode. */
   readonly counts: Readonly<Record<string, number>>;
   /** False when the checker gave up on some key. */
   readonly historyDecided: boolean;
@@ -43,11 +43,11 @@ export interface RunReport {
 }
 
 export interface RunOptions {
-  /** Takes each event of the run as a line. */
+  /** Receives each event of the run as a line. */
   readonly print?: (line: string) => void;
-  /** Takes what the simulated nodes log. */
+  /** Receives the logs of the simulated nodes. */
   readonly logger?: Logger;
-  /** Looks at the world after every event, beside what the mode looks at. */
+  /** Inspects the world after every event, in addition to the mode's checks. */
   readonly check?: (world: World) => void;
   /** Runs a directed scenario, with which the safety phase ends. */
   readonly direct?: (world: World) => Promise<void>;
@@ -84,7 +84,7 @@ export async function runWith(seed: number, parameters: Parameters, options: Run
   }
 }
 
-/** @param clusters one more may come while things go wrong */
+/** @param clusters Another one may be added during the safety phase. */
 async function play(clusters: readonly SimCluster[], isTimeToHeal: () => boolean, check: () => void): Promise<void> {
   const time = clusters[0]?.world.time;
   assert(time !== undefined, 'there is a cluster');
@@ -104,12 +104,12 @@ async function play(clusters: readonly SimCluster[], isTimeToHeal: () => boolean
   await stepUntil(() => clusters.every(({ isDone }) => isDone));
 }
 
-/** Node reports a promise that nobody handles only when it comes to rest. */
+/** Node reports an unhandled rejection only when it becomes idle. */
 function rejectionsReported(): Promise<void> {
   return new Promise((resolve) => void setImmediate(resolve));
 }
 
-/** About `cluster`, but for the verdict, which is about all. */
+/** The report covers `cluster`, except for the verdict, which covers all clusters. */
 function report(seed: number, cluster: SimCluster, clusters: readonly SimCluster[]): RunReport {
   const { world, clients } = cluster;
   const { parameters, trace, time, faults, invariants, history } = world;

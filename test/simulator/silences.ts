@@ -5,14 +5,14 @@
 
 interface Silence {
   readonly lastMs: number;
-  /** Between two signs of life, or from the beginning of the leader to the first. */
+  /** The longest gap between two messages, or from the leader's election to the first. */
   readonly longestMs: number;
 }
 
 interface Leading {
   readonly host: string;
   readonly sinceMs: number;
-  /** By the name of who is silent. */
+  /** The silences by node name. */
   readonly silences: Map<string, Silence>;
 }
 
@@ -28,14 +28,14 @@ export class Silences {
     if (!this.leaders.has(term)) this.leaders.set(term, { host, sinceMs: this.nowMs(), silences: new Map() });
   }
 
-  /** The leader of that term has heard of `from`, which knows the term. */
+  /** Records that the leader of that term has received a message with that term from `from`. */
   onHeard(host: string, term: number, from: string): void {
     const leading = this.leaders.get(term);
     if (leading?.host !== host) return;
     leading.silences.set(from, { lastMs: this.nowMs(), longestMs: this.silentMs(leading, from) });
   }
 
-  /** The longest so far; Infinity when nobody is known to have led in that term. */
+  /** Returns the longest silence so far, or Infinity if no leader of that term is known. */
   longestMs(term: number, from: string): number {
     const leading = this.leaders.get(term);
     return leading === undefined ? Infinity : this.silentMs(leading, from);

@@ -21,14 +21,14 @@ export function simCompression(thread: SimThread, prng: Prng, isOver = (): boole
   return {
     rules: { isOn: true, exceptPrefixes: [] },
     timings: TIMINGS,
-    // So that others may come to lead in between, though stores are small.
+    // This lets the leader change in between, although the stores are small.
     visitsPerStep: prng.pick([2, 256]),
     random: () => prng.below(1_000_000) / 1_000_000,
     tryDictionary: (job) =>
       new Promise((resolve) => {
         if (isOver()) return;
         // Each dictionary is better than the previous one, as if the cached data had changed.
-        const trial = { ...tryDictionary({ ...job, mostBytes: 2_000 }), share: 0.5, presentShare: 1 };
+        const trial = { ...tryDictionary({ ...job, maxBytes: 2_000 }), share: 0.5, presentShare: 1 };
         thread.after(prng.between(1, MAX_TRIAL_MS), () => resolve(trial));
       }),
   };

@@ -20,7 +20,7 @@ import type { FaultKind } from './fault-counts.js';
 import type { Mishap } from './mishap-kinds.js';
 import type { SimThread } from './thread.js';
 
-/** The data side of one life, on its main thread. */
+/** The data side of one incarnation, on its main thread. */
 export type SimPlane = Pick<
   DataPlane,
   'ask' | 'tryFastRead' | 'holdable' | 'whenSettled' | 'onEvents' | 'leave' | 'drain' | 'stop' | 'map'
@@ -36,16 +36,16 @@ export interface PlaneDeps {
   readonly memoryRules: MemoryRules;
   readonly minReplicas: () => number;
   readonly watch: KeyWatch;
-  /** Whose the node is, as its main thread knows it; empty until then. */
+  /** Returns the node's cluster as its main thread knows it, or an empty string until then. */
   readonly clusterId: () => string;
-  /** To the control side, which calls `onTaken` when it has handled them. */
+  /** Sends commands to the control side, which calls `onTaken` when it has handled them. */
   submit(requests: ControlRequests, onTaken: () => void): void;
-  /** Has the control side do something, later and on its thread. */
+  /** Runs a task later, on the control thread. */
   tellControl(task: (control: ControlActor) => void): void;
   onDefect(error: unknown): void;
 }
 
-/** A plane, and what the control side of the same life needs for it. */
+/** A data plane, and what the control side of the same incarnation needs for it. */
 export interface PlaneSetup {
   readonly plane: SimPlane;
   readonly controlOptions: Partial<ControlOptions>;
@@ -53,33 +53,36 @@ export interface PlaneSetup {
 }
 
 export interface SimMode {
-  /** The part of a node's speaker that depends on the mode. @param dataAddress of its machine */
+  /**
+   * Returns the part of a node's handshake identity that depends on the mode.
+   * @param dataAddress The data address of its machine.
+   */
   nodeIdentity(dataAddress: string): Pick<NodeIdentity, 'mode' | 'dataAddress' | 'k' | 'm'>;
   readonly mishaps: readonly Mishap[];
-  /** Kinds of faults that there are. */
+  /** The kinds of faults of this mode. */
   readonly faults: readonly FaultKind[];
   newPlane(deps: PlaneDeps): PlaneSetup;
-  /** A control side tells its main thread. */
+  /** Called with each event from a control side to its main thread. */
   onEvent(host: string, event: ControlEvent): void;
-  /** A node has heard a heartbeat of another one. */
+  /** Called when a node receives a heartbeat. */
   onHeartbeat(host: string, heartbeat: Heartbeat): void;
   onPeerMessage(host: string, message: PeerMessage): void;
-  /** A life has ended: its memory is gone. */
+  /** Called when an incarnation has ended and lost its memory. */
   onEnded(host: string): void;
   /** Called after each event of the run. */
   check(): void;
-  /** In what the healed cluster is not as it should be; undefined when all is well. */
+  /** Returns how the healed cluster deviates from the expected state, or undefined. */
   disagreement(): string | undefined;
-  /** Everything works again. */
+  /** Called when all faults are healed. */
   onHealed(): void;
-  /** Why the run ends here without having failed; undefined while it goes on. */
+  /** Returns why the run ends here without a failure, or undefined if it continues. */
   readonly ended: string | undefined;
   /** Keys that are read once more after the recovery. */
   readonly keysToRead: readonly string[];
-  /** What was done and looked at, for people; the same names in every run of the mode. */
+  /** The counts of actions and checks, with the same names in every run of the mode. */
   counts(): Readonly<Record<string, number>>;
   /** Called once, when the cluster has recovered. */
   checkAtEnd(): void;
-  /** The history as it has to be linearizable; left out: as it is. */
+  /** Adjusts the history before it is checked. By default it is unchanged. */
   judged?(events: readonly HistoryEvent<KvInput, KvResult>[]): readonly HistoryEvent<KvInput, KvResult>[];
 }

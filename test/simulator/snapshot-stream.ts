@@ -16,7 +16,7 @@ export interface SnapshotStreamOptions {
   readonly nodeIdentity: NodeIdentity;
   readonly message: SnapshotMessage;
   readonly pieces: AsyncIterable<Uint8Array>;
-  /** Has the receiver do something, and waits for it. Rejects with a DcacheError. */
+  /** Runs a step on the receiver and waits for it. Rejects with a DcacheError. */
   readonly ask: <Answer>(serve: () => Promise<Answer>) => Promise<Answer>;
 }
 

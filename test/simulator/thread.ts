@@ -6,10 +6,10 @@
 import type { Scheduler } from '../../src/actors/runtime/scheduler.js';
 import type { VirtualTime } from './virtual-time.js';
 
-/** How long the event loop takes from one turn to the next when it has nothing else to do. */
+/** The duration of an idle event-loop iteration. */
 const SLICE_MS = 0.02;
 
-/** The monotonic clock of a machine, which its threads share. A machine that is paused as a whole takes its clock along. */
+/** The monotonic clock of a machine, which its threads share. It stops while the whole machine is paused. */
 export class MachineClock {
   private readonly time: VirtualTime;
   private stoodStillMs = 0;
@@ -34,9 +34,9 @@ export class MachineClock {
 }
 
 export interface ThreadOptions {
-  /** That of the world if left out. */
+  /** The default is the world's clock. */
   readonly machine?: MachineClock;
-  /** What one second of the world is on this thread's monotonic clock, in seconds. */
+  /** The rate of this thread's monotonic clock, relative to true time. */
   readonly clockRate: number;
   /** A task threw. */
   readonly onDefect: (error: unknown) => void;
@@ -49,7 +49,7 @@ export class SimThread implements Scheduler {
   private turnCount = 0;
   private ended = false;
   private held = false;
-  /** The thread does nothing before this time: it waits in a system call. */
+  /** The thread is blocked in a system call until this time. */
   private busyUntilMs = 0;
   private wakeScheduled = false;
   private readonly endListeners = new Set<() => void>();
@@ -72,12 +72,12 @@ export class SimThread implements Scheduler {
     return this.turnCount;
   }
 
-  /** When what the thread does now takes effect for others. */
+  /** The time at which the thread's current actions become visible to others. */
   get effectMs(): number {
     return Math.max(this.time.nowMs, this.busyUntilMs);
   }
 
-  /** Something arrives for the thread, from its own timers or from outside. */
+  /** Queues a task for the thread, from its own timers or from outside. */
   post(task: () => void): void {
     if (this.ended) return;
     if (this.waiting.length === 0 && !this.held && this.busyUntilMs <= this.time.nowMs) {
@@ -102,7 +102,7 @@ export class SimThread implements Scheduler {
     this.wakeLater();
   }
 
-  /** Nothing runs here any more. */
+  /** Stops the thread permanently. */
   end(): void {
     if (this.ended) return;
     this.ended = true;
@@ -111,7 +111,7 @@ export class SimThread implements Scheduler {
     this.endListeners.clear();
   }
 
-  /** Calls `listener` when the thread ends. Returns what takes that back. */
+  /** Calls `listener` when the thread ends, and returns the function that unregisters it. */
   whenEnded(listener: () => void): () => void {
     this.endListeners.add(listener);
     return () => this.endListeners.delete(listener);
@@ -131,7 +131,7 @@ export class SimThread implements Scheduler {
 
   after(delayMs: number, task: () => void): () => void {
     let cancelled = false;
-    // A timer never fires in the turn that sets it. What is left of a wait may be so little that time would stand still.
+    // A timer never fires in the iteration that sets it. Otherwise a tiny remaining wait could stall virtual time.
     const cancel = this.time.after(Math.max(SLICE_MS, delayMs / this.options.clockRate), () =>
       this.post(() => {
         if (!cancelled) task();

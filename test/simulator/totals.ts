@@ -49,7 +49,7 @@ export class Totals {
     return this.counts;
   }
 
-  /** Kinds of faults that never happened, and situations that no run came to. */
+  /** Returns the kinds of faults that never occurred, and the situations that no run reached. */
   unreached(): readonly string[] {
     const situations = [...this.counts].flatMap(([name, count]) => (count === 0 ? [name.trim()] : []));
     return [...this.faults.missing(faultsOf(this.mode)), ...situations];

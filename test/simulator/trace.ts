@@ -11,7 +11,7 @@ export class Trace {
   private laneB = 0x9e3779b9;
   private readonly print: ((line: string) => void) | undefined;
 
-  /** @param print takes each event as a line */
+  /** @param print Receives each event as a line. */
   constructor(print?: (line: string) => void) {
     this.print = print;
   }

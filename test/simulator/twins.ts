@@ -6,7 +6,7 @@ import type { Prng } from '../../src/base/prng.js';
 import { ALWAYS, FOREVER, type KeyRequest, type KvReply, type KvRequest } from '../../src/store/requests.js';
 
 const PAIRS = 2;
-/** Together more than a segment of the smallest kind holds. */
+/** Together, two values exceed a segment of the smallest size. */
 const VALUE_BYTES = [10, 10, 5_000, 40_000];
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1').slice();
@@ -16,7 +16,7 @@ export class TwinWatch {
   private readonly mayBeMissed: boolean;
   private written = 0;
 
-  /** @param mayBeMissed one of the two may be evicted, or lost with a declared loss */
+  /** @param mayBeMissed Whether one of the two may be evicted, or lost in a declared loss. */
   constructor(mayBeMissed: boolean, fail: (invariant: string, details: string) => void) {
     this.mayBeMissed = mayBeMissed;
     this.fail = fail;

@@ -19,7 +19,7 @@ export class UserChanges {
     if (this.world.userLots.chance(1, 2)) void this.work();
   }
 
-  /** What is under way may still come into force. */
+  /** A change in flight may still take effect. */
   stop(): void {
     this.stopped = true;
   }
@@ -34,7 +34,7 @@ export class UserChanges {
         await atLeader(world, this.draw());
         world.reach.count('users changed');
       } catch (error) {
-        // Refused, like an end of the last admin, or nobody leads.
+        // The change was refused, such as the removal of the last admin, or there is no leader.
         if (reportDefect(world, error)) return;
       }
     }

@@ -15,10 +15,13 @@ const textOf = (users: Users): string => toHex(encodeUsers(users));
 export class UserWatch {
   private readonly fail: (invariant: string, details: string) => void;
   private users = NO_USERS;
-  /** As they were, one after the other; the last ones are in force. */
+  /** The successive states of the users. The last one is current. */
   private readonly history = [textOf(NO_USERS)];
   private committed = 0;
-  /** By host, of the life that runs: the place in `history` of what it has told last, or has to tell at least. */
+  /**
+   * For the running incarnation on each host, the index in `history` of the state that it last reported, or must at
+   * least report.
+   */
   private readonly places = new Map<string, number>();
   private readonly told = new Map<string, string>();
 
@@ -37,7 +40,7 @@ export class UserWatch {
     this.told.delete(host);
   }
 
-  /** Undefined when all of `hosts` have told the users as they are. */
+  /** Returns undefined if all of `hosts` have reported the current users. */
   disagreement(hosts: readonly string[]): string | undefined {
     const late = hosts.find((host) => this.told.get(host) !== this.history.at(-1));
     return late === undefined ? undefined : `${late} does not know the users as they are`;

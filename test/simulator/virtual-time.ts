@@ -26,12 +26,12 @@ export class VirtualTime {
     return this.happened;
   }
 
-  /** When the next event happens; Infinity when nothing is to come. */
+  /** The time of the next event, or Infinity if there is none. */
   get nextMs(): number {
     return this.queue.peek()?.atMs ?? Infinity;
   }
 
-  /** Puts `task` down for `atMs`, or for now if that is past. Returns what takes it back. */
+  /** Schedules `task` for `atMs`, or for now if that is past. Returns the function that cancels it. */
   at(atMs: number, task: () => void): () => void {
     const event: Event = { atMs: Math.max(this.now, atMs), sequence: this.nextSequence++, task };
     this.queue.push(event);
@@ -44,7 +44,7 @@ export class VirtualTime {
     return this.at(this.now + delayMs, task);
   }
 
-  /** Lets the next event happen. */
+  /** Runs the next event. */
   step(): void {
     const event = this.queue.pop();
     if (event === undefined) return;
@@ -56,8 +56,8 @@ export class VirtualTime {
 }
 
 /**
- * Resolves when all promise reactions that follow from what has happened have run, however long their chain: Node runs a
- * tick only after the queue of microtasks is empty. To be called from a promise reaction itself, as an async loop does.
+ * Resolves when all pending promise reactions have run, however long their chain, since Node runs a tick only after the
+ * microtask queue is empty. Call it from a promise reaction, as an async loop does.
  */
 export function promisesSettled(): Promise<void> {
   return new Promise((resolve) => process.nextTick(resolve));

@@ -8,17 +8,17 @@ import type { WorkloadParameters, WriteMix } from './scenario/workload-parameter
 export interface Operation {
   readonly key: string;
   readonly input: KvInput;
-  /** Of what it sets; for ever if left out. Longer than a run. */
+  /** The TTL of a set, which is longer than a run. By default there is none. */
   readonly lifetime?: Lifetime;
 }
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1').slice();
 const text = (value: Uint8Array): string => Buffer.from(value).toString('latin1');
 
-/** Keys whose number is a multiple of this hold numbers for the most part. */
+/** Keys whose number is a multiple of this mostly hold numbers. */
 const COUNTER_EVERY = 3;
 const EXPIRING_KEYS = 3;
-/** Longer than the clocks of a run jump. */
+/** This exceeds the clock jumps of a run. */
 const DAY_MS = 24 * 60 * 60_000;
 const MAX_DAYS = 300;
 const SHORT_LIFE_MS = 200;
@@ -35,7 +35,7 @@ export class Workload {
     this.prng = prng;
   }
 
-  /** @param seenVersion a version of some key that the client has seen lately, for conditions */
+  /** @param seenVersion A version that the client has recently seen for some key, for use in conditions. */
   next(seenVersion: (key: string) => number): Operation {
     const { prng, parameters } = this;
     const number = prng.below(parameters.keys);
@@ -65,8 +65,8 @@ export class Workload {
   }
 
   /**
-   * A request about a key with a time to live. Clocks jump here, so when it ends says nothing; that all nodes forget the same keys
-   * at the same entry does, and that none comes back (expiry-watch.ts).
+   * Draws a request for a key with a TTL. Clocks jump, so its expiry time proves nothing. What is checked is that all
+   * nodes expire the same keys at the same entry, and that none reappears (expiry-watch.ts).
    */
   nextExpiring(): KvRequest & { readonly type: 'get' | 'set' | 'expire' } {
     const { prng } = this;
@@ -77,7 +77,7 @@ export class Workload {
     return { type: 'set', key, value: bytes(this.newValue('~')), lifetime, condition: ALWAYS, returnOld: false };
   }
 
-  /** Of a key that nobody else asks for. */
+  /** Returns a request for a key that no other client uses. */
   shortLived(): Extract<KvRequest, { type: 'set' }> & { readonly lifetime: { readonly ttlMs: number } } {
     const lifetime = { type: 'ttl', ttlMs: SHORT_LIFE_MS } as const;
     const value = bytes(this.newValue('~'));
@@ -89,7 +89,7 @@ export class Workload {
     return { ...operation, lifetime: { type: 'ttl', ttlMs: DAY_MS * this.prng.between(1, MAX_DAYS) } };
   }
 
-  /** Unlike any other value, so that a read tells which write it saw. */
+  /** Returns a unique value, so that a read identifies the write that it saw. */
   private newValue(mark: string): string {
     const { maxValueBytes, largeOneIn } = this.parameters;
     const padding = maxValueBytes > 0 && this.prng.chance(1, largeOneIn) ? this.prng.below(maxValueBytes) : 0;
@@ -156,5 +156,5 @@ export function toResult(reply: KvReply): KvResult {
   }
 }
 
-/** What a refusal by the store means: the increment of something that is no number. */
+/** Converts a refusal by the store, which is the increment of a value that is not a number. */
 export const REFUSED_INCREMENT: KvResult = { type: 'incr', value: null };

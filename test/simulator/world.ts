@@ -40,7 +40,7 @@ import type { Trace } from './trace.js';
 import { UserWatch } from './user-watch.js';
 import { VirtualTime } from './virtual-time.js';
 
-/** The simulated program failed in a way that it must not: an assertion, or an error that nobody handles. */
+/** An unexpected failure of the simulated program: an assertion, or an unhandled error. */
 export interface Defect {
   readonly host: string;
   readonly error: unknown;
@@ -48,7 +48,7 @@ export interface Defect {
 }
 
 export interface WorldDeps {
-  /** Unlike that of any other cluster of the run. */
+  /** It is unique among the clusters of the run. */
   readonly name: string;
   readonly trace: Trace;
   readonly logger: Logger | undefined;
@@ -80,11 +80,11 @@ export class World implements LifeWorld {
   readonly network: Network;
   readonly mode: SimMode;
   readonly nodes: readonly SimNode[];
-  /** For whoever else needs a stream of random numbers. */
+  /** A random stream for all other users. */
   readonly prng: Prng;
-  /** Of how clients say what they ask for. */
+  /** The random stream for how clients phrase their requests. */
   readonly words: Prng;
-  /** Of what becomes of the users. */
+  /** The random stream for changes of users. */
   readonly userLots: Prng;
   snapshotsSent = 0;
   /** Clients start no operations while this is set. */
@@ -148,7 +148,7 @@ export class World implements LifeWorld {
     return this.firstDefect;
   }
 
-  /** What the network of this cluster calls whoever is at an address. */
+  /** Returns the host name that this cluster's network uses for an address. */
   hostAt(address: string): string {
     const node = this.machines.nodeAt(address);
     return node !== undefined && this.nodes.includes(node) ? node.host : 'elsewhere';
@@ -174,7 +174,7 @@ export class World implements LifeWorld {
     };
   }
 
-  /** The node that says that it leads, in the newest term if several do. */
+  /** Returns the node that considers itself the leader, in the newest term if there are several. */
   leader(): SimNode | undefined {
     let found: SimNode | undefined;
     for (const node of this.nodes) {
@@ -296,7 +296,7 @@ export class World implements LifeWorld {
     }
   }
 
-  /** The nodes where they are now, or will be when they are started again. */
+  /** Returns the current addresses of the nodes, or those of their next start. */
   private founders(): Founder[] {
     return this.nodes
       .slice(0, founderCount(this.parameters))

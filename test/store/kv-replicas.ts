@@ -13,10 +13,10 @@ import { founded, newStore, restoreInto } from './kv-store-fixture.js';
 import { keyIn } from '../../src/store/databases.js';
 
 export class Replicas {
-  /** Has no cap, so it only knows what must be said where there is none. */
+  /** It has no memory limit, so it predicts replies only for runs without one. */
   private readonly plain: MapStore | undefined;
   private readonly first = founded();
-  /** The one that is replaced. */
+  /** The store that is replaced. */
   private late = founded();
   private timeMs = 1_000;
   private cut: { readonly snapshot: StoreSnapshot; readonly since: ((store: KvStore) => void)[] } | undefined;
@@ -60,7 +60,7 @@ export class Replicas {
     }
   }
 
-  /** What can be asked without a change, of all stores. */
+  /** Compares the read-only queries of all stores. */
   compare(): void {
     const { plain } = this;
     for (const store of [this.first, this.late]) {
@@ -101,12 +101,12 @@ export class Replicas {
   }
 }
 
-/** `toEqual` takes its time over long byte strings, so it is only asked what differs. */
+/** `toEqual` is slow on long byte strings, so it is called only for values that differ. */
 function expectSame(actual: unknown, expected: unknown): void {
   if (!isDeepStrictEqual(actual, expected)) expect(actual).toEqual(expected);
 }
 
-/** In the order of their names. */
+/** Sorts the fields by name. */
 function fieldsOf(store: KvStore, key: Uint8Array): unknown {
   const reply = store.read({ type: 'get', key, hash: { type: 'all' } }, 0);
   if (reply.type !== 'get' || reply.value === null) return reply;

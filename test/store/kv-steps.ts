@@ -33,10 +33,10 @@ export type Step =
     };
 
 const KEY_LENGTHS = [1, 2, 3, 7, 8, 40, 300, SMALL_MAX_KEY_BYTES];
-/** All that any step names. */
+/** All keys that any step uses. */
 export const KEYS = Array.from({ length: 24 }, (_, i) => {
   const name = `${'abc'.charAt(i % 3)}${i}`;
-  // Some of other databases, whose marks have five bytes.
+  // Some keys are in other databases, whose prefixes have five bytes.
   const database = i === 5 || i === 9 ? 1 : i === 13 ? 8 : 0;
   return keyIn(database, bytes(name.padEnd(KEY_LENGTHS[i % KEY_LENGTHS.length] ?? 1, '.')));
 });
@@ -52,9 +52,9 @@ const value = fc.oneof(
       .map(([length, seed]) => patterned(length, seed)),
   },
 );
-/** Few, so that hashes grow. */
+/** There are few, so that hashes grow. */
 const hashKey = fc.constantFrom(...KEYS.slice(0, 8));
-/** Of up to some hundred fields. */
+/** Generates hashes of up to some hundred fields. */
 const fieldName = fc.nat(400).map((number) => bytes(`f${number}`));
 const field = fc.record({ name: fieldName, value });
 const hashChange: fc.Arbitrary<HashChange> = fc.oneof(
@@ -156,7 +156,7 @@ const write: fc.Arbitrary<WriteRequest> = fc.oneof(
   { weight: 3, arbitrary: transaction },
   { weight: 1, arbitrary: database.map((one): WriteRequest => ({ type: 'flush', database: one })) },
 );
-/** Without a cap, and so without marks of what has been read. */
+/** Steps without a memory limit, and so without read marks. */
 export const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 40, arbitrary: write.map((request): Step => ({ type: 'write', write: request })) },
   { weight: 6, arbitrary: fc.integer({ min: 0, max: 120 }).map((byMs): Step => ({ type: 'time', byMs })) },
@@ -177,7 +177,7 @@ export const step: fc.Arbitrary<Step> = fc.oneof(
   },
 );
 
-/** Caps that some of the values above reach at once, some after a while. */
+/** Memory limits that some of the values above reach at once, and others after a while. */
 export const rules: fc.Arbitrary<MemoryRules> = fc.record({
   maxBytes: fc.constantFrom(20_000, 60_000, 90_000, 150_000, Infinity),
   policy: fc.constantFrom(...POLICIES),

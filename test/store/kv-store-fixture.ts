@@ -8,7 +8,7 @@ import { bytes, SMALL_LAYOUT, SMALL_MAX_KEY_BYTES } from './store-fixture.js';
 
 export const CLUSTER = '0123456789abcdef0123456789abcdef';
 
-/** Does not know its cluster yet. */
+/** Creates a store that does not know its cluster yet. */
 export function newStore(): SegmentKvStore {
   return new SegmentKvStore({ layout: SMALL_LAYOUT, maxKeyBytes: SMALL_MAX_KEY_BYTES });
 }
@@ -19,7 +19,7 @@ export function founded(clusterId = CLUSTER): SegmentKvStore {
   return store;
 }
 
-/** Through pieces of so many bytes, as they come from a file or a peer. */
+/** Restores a store from chunks of that size, as they come from a file or a peer. */
 export function restoreInto(store: KvStore, snapshot: StoreSnapshot, pieceBytes: number): void {
   const whole = concatBytes([...snapshot.pieces()]);
   const restore = store.startRestore();
@@ -27,7 +27,7 @@ export function restoreInto(store: KvStore, snapshot: StoreSnapshot, pieceBytes:
   restore.finish();
 }
 
-/** Has to be taken. */
+/** Applies a write that must succeed. */
 export function set(store: KvStore, name: string, content: Uint8Array, ttlMs?: number): void {
   const life: Lifetime = ttlMs === undefined ? FOREVER : { type: 'ttl', ttlMs };
   const reply = store.apply({

@@ -21,7 +21,7 @@ export class MapModel {
     return entry !== undefined && !isOver(entry, Math.max(nowMs, this.clock)) ? entry : undefined;
   }
 
-  /** What a look-up may say; an expired value may have been swept away already. */
+  /** Returns the possible results of a lookup. An expired value may have been swept already. */
   allowedLookUps(key: Uint8Array, nowMs: number): readonly LookUp[] {
     const entry = this.entries.get(toHex(key));
     if (entry === undefined) return ['miss'];
@@ -54,7 +54,7 @@ export class MapModel {
     this.clock = Math.max(this.clock, nowMs);
   }
 
-  /** The store may end any value under a memory cap; it says so through a miss. */
+  /** Under a memory limit the store may evict any value, which shows as a miss. */
   forget(key: Uint8Array): void {
     this.entries.delete(toHex(key));
   }

@@ -13,7 +13,7 @@ const KEYS = 500;
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 let store: SegmentStore;
-/** What was dropped, to be given back. */
+/** The dropped segments, which are restored later. */
 let dropped: Map<number, Uint8Array>;
 
 beforeEach(() => {
@@ -87,7 +87,7 @@ describe('a hash whose buckets are mostly not resident', () => {
     expect(dropped.size).toBeGreaterThan(1);
   });
 
-  /** Nothing but `keys` is left when all is here again and time goes on. */
+  /** Checks that only `keys` remain after all segments are restored and time has advanced. */
   function expectLeft(keys: number): void {
     giveBack([...dropped.keys()]);
     const { partition, values } = store;

@@ -37,7 +37,7 @@ describe('scan', () => {
               const size = prng.chance(1, 10) ? 5000 : 100;
               if (prng.chance(1, 3)) store.delete(other, 0);
               else store.set(other, patterned(size, 2), ++version, 0, prng.below(3) * 10);
-              // A key that is overwritten is there throughout.
+              // An overwritten key exists throughout.
               store.set(bytes(prng.pick(stays)), patterned(prng.below(300), 3), ++version, 0);
             }
             store.tick(version, 5000);

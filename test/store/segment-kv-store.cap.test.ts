@@ -70,7 +70,7 @@ describe('the memory limit', () => {
         put(store, `key ${i}`, patterned(1_000, i));
       }
     }
-    // Approximate: where there is no room to move what is spared, it goes all the same.
+    // LRU is approximate: a spared key is evicted anyway if there is no memory to move it.
     const left = (from: number): number =>
       Array.from({ length: 20 }, (_, i) => has(leader, `key ${from + i}`)).filter(Boolean).length;
     expect(left(0)).toBeGreaterThan(10);

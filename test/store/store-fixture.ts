@@ -47,7 +47,7 @@ export function patterned(length: number, seed: number): Uint8Array {
   return value;
 }
 
-/** A second store that is told the same location commands and gets the records' bytes, as a backup does. */
+/** Creates a second store that gets the same location commands and record bytes, as a replica does. */
 export class Mirror implements LocationCommands {
   readonly copy: PartitionStore;
   private readonly primary: PartitionStore;

@@ -1,6 +1,6 @@
 import type { BatchHeader } from '../../src/actors/raft-mode/write-path.js';
 
-/** Of a batch that says nothing beside the time. */
+/** The header of a batch that carries only the time. */
 export function headerAt(timeMs: number): BatchHeader {
   return { timeMs, memoryRules: undefined, readMarks: [] };
 }

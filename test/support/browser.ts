@@ -31,7 +31,7 @@ export async function browse(address: string, ...flags: readonly string[]): Prom
   }
 }
 
-/** The page after so long, as elements. */
+/** Returns the DOM of the page after that time. */
 export function dumpPage(address: string, afterMs: number): Promise<string> {
   return browse(address, `--virtual-time-budget=${afterMs}`, '--dump-dom');
 }

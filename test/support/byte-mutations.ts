@@ -7,16 +7,16 @@ import fc from 'fast-check';
 import { concatBytes } from '../../src/base/bytes.js';
 import { ByteWriter } from '../../src/base/byte-writer.js';
 
-/** Every `at` is a place in the bytes as they are by then, taken modulo their length. */
+/** Every `at` is an offset in the bytes at that step, modulo their length. */
 export type Mutation =
   | { readonly type: 'cut'; readonly at: number }
   | { readonly type: 'flip'; readonly at: number; readonly bit: number }
   | { readonly type: 'overwrite'; readonly at: number; readonly bytes: Uint8Array }
   | { readonly type: 'insert'; readonly at: number; readonly bytes: Uint8Array }
   | { readonly type: 'remove'; readonly at: number; readonly count: number }
-  /** `times` more of the `count` bytes. */
+  /** Repeats the `count` bytes `times` more times. */
   | { readonly type: 'repeat'; readonly at: number; readonly count: number; readonly times: number }
-  /** Goes on as the other specimen does from `from` on. */
+  /** Continues with the other specimen from offset `from`. */
   | { readonly type: 'splice'; readonly at: number; readonly from: number };
 
 /** Nothing grows beyond this. */
@@ -59,7 +59,7 @@ function asLong(value: number, littleEndian: boolean): Uint8Array {
 const anyNumber = fc.constantFrom(...NUMBERS, ...LARGE_NUMBERS);
 const someNumber: fc.Arbitrary<Uint8Array> = fc.oneof(
   anyNumber.map(asVarint),
-  // Beyond what any reader takes for an integer.
+  // This exceeds the integer range of every reader.
   fc.constantFrom(
     Uint8Array.from({ length: 10 }, (_, i) => (i < 9 ? 0xff : 1)),
     new Uint8Array(12).fill(0xff),
@@ -68,7 +68,7 @@ const someNumber: fc.Arbitrary<Uint8Array> = fc.oneof(
   fc.tuple(anyNumber, fc.boolean()).map(([value, little]) => asLong(value, little)),
 );
 
-/** @param words of the format: names of fields, separators, marks */
+/** @param words Tokens of the format, such as field names, separators and markers. */
 export function someMutation(words: readonly Uint8Array[] = []): fc.Arbitrary<Mutation> {
   const at = fc.nat();
   const bytes = fc.oneof(
@@ -89,7 +89,10 @@ export function someMutation(words: readonly Uint8Array[] = []): fc.Arbitrary<Mu
   );
 }
 
-/** New bytes. @param other what a splice goes on with */
+/**
+ * Returns new bytes.
+ * @param other The source of a splice.
+ */
 export function mutate(original: Uint8Array, mutations: readonly Mutation[], other: Uint8Array): Uint8Array {
   let bytes = Uint8Array.from(original);
   for (const mutation of mutations) bytes = Uint8Array.from(mutateOnce(bytes, mutation, other)).subarray(0, MAX_BYTES);

@@ -7,7 +7,7 @@ import { answerTo } from '../../src/service/ask.js';
 import { requestBytes } from '../../src/store/request-sizes.js';
 import type { Caller, KvReply, KvRequest } from '../../src/store/requests.js';
 
-/** As `ask` of a plane. Rejects with a DcacheError. */
+/** Wraps the `ask` of a data plane. Rejects with a DcacheError. */
 export type Execute = (
   request: KvRequest,
   timeoutMs: number,
@@ -35,7 +35,7 @@ export function tell(caller: Caller, answer: Promise<KvReply>): void {
   );
 }
 
-/** The `ask` of a plane that answers so. */
+/** Builds the `ask` of a data plane from an async function. */
 export function askBy(answer: Execute): KvPlane['ask'] {
   return (request, timeoutMs, forwarded, caller) =>
     tell(
@@ -44,7 +44,10 @@ export function askBy(answer: Execute): KvPlane['ask'] {
     );
 }
 
-/** A request that is under way. @param settle hears what becomes of it */
+/**
+ * Creates a pending request.
+ * @param settle Receives its outcome.
+ */
 export function pendingRequest<Request extends KvRequest>(
   request: Request,
   settle: (outcome: KvReply | DcacheError) => void = () => undefined,

@@ -9,7 +9,7 @@ const DAY_MS = 86_400_000;
 export interface Wanted {
   readonly hosts?: readonly string[];
   readonly isNode?: boolean;
-  /** From now on; one that has ended if negative. */
+  /** The validity from now on. A negative value gives an expired certificate. */
   readonly days?: number;
 }
 

@@ -10,7 +10,7 @@ export interface Ended {
 
 export interface ChildOptions {
   readonly cwd: string;
-  /** Added to the environment, from which every DCACHE_ variable of the caller is taken out. */
+  /** Added to the environment, from which the caller's DCACHE_ variables are removed. */
   readonly env?: Readonly<Record<string, string>>;
   /** What runs instead of Node. */
   readonly program?: string;
@@ -20,7 +20,7 @@ export interface ChildOptions {
   readonly input?: string | Uint8Array;
 }
 
-/** Children that live now: a test run that is cut short must not leave any behind. */
+/** The running children, which an aborted test run must not leave behind. */
 const living = new Set<Child>();
 process.once('exit', () => {
   for (const child of living) child.signal('SIGKILL');
@@ -74,7 +74,7 @@ export class Child {
         resolve(this.end);
       });
     });
-    this.ended.catch(() => undefined); // whoever waits for the end is told
+    this.ended.catch(() => undefined); // the exit promise reports the error
   }
 
   get pid(): number {
@@ -93,7 +93,7 @@ export class Child {
     return this.parts.stderr.join('');
   }
 
-  /** Everything that a person would have seen. */
+  /** All output, from stdout and stderr. */
   get output(): string {
     return this.stdout + this.stderr;
   }
@@ -108,7 +108,7 @@ export class Child {
     this.child.kill(signal);
   }
 
-  /** Ends it in the middle of whatever it does. */
+  /** Kills the process immediately. */
   async kill(): Promise<void> {
     this.signal('SIGKILL');
     await this.ended;

@@ -9,7 +9,7 @@ import { requireBuild } from './dist.js';
 import { DCACHE } from './process-cluster.js';
 
 export interface CommandOptions {
-  /** Added to the environment, from which every DCACHE_ variable of the caller is taken out. */
+  /** Added to the environment, from which the caller's DCACHE_ variables are removed. */
   readonly env?: Readonly<Record<string, string>>;
   readonly cwd?: string;
   /** What is piped in. */
@@ -24,7 +24,7 @@ export interface CommandResult {
 
 const ROOT = new URL('../../', import.meta.url);
 
-/** Takes away, when the returned function is called, whoever has begun to listen meanwhile. */
+/** Returns a function that removes the listeners which were added since this call. */
 function keepListeners(emitter: EventEmitter): () => void {
   const before = new Set(emitter.eventNames().flatMap((name) => emitter.rawListeners(name)));
   return () => {
@@ -36,7 +36,7 @@ function keepListeners(emitter: EventEmitter): () => void {
   };
 }
 
-/** Puts `value` in the place of a property until the returned function is called. */
+/** Replaces a property with `value` until the returned function is called. */
 function replace(target: object, name: string, value: unknown): () => void {
   const before = Object.getOwnPropertyDescriptor(target, name);
   Object.defineProperty(target, name, { configurable: true, enumerable: true, writable: true, value });
@@ -46,7 +46,7 @@ function replace(target: object, name: string, value: unknown): () => void {
   };
 }
 
-/** Stands in for what stdout or stderr would write. */
+/** Captures the writes to stdout or stderr. */
 class Written {
   private readonly parts: Buffer[] = [];
 
@@ -96,7 +96,7 @@ async function run(args: readonly string[], { env = {}, cwd, input = '' }: Comma
   return { exitCode, stdout: stdout.toString(), stderr: stderr.toString() };
 }
 
-/** What they replace is there once in a process, so one command waits for the other. */
+/** Commands replace process-wide state, so they run one at a time. */
 let last: Promise<unknown> = Promise.resolve();
 
 export function commandHere(args: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {

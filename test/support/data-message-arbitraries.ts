@@ -8,7 +8,7 @@ import type { SegmentFacts, SegmentImage } from '../../src/store/segments/segmen
 
 const number = fc.oneof(fc.nat(300), fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }));
 const int32 = fc.integer({ min: -(2 ** 31), max: 2 ** 31 - 1 });
-/** Of stores 32 bits with a sign, of the codec 53 without. */
+/** Stores use signed 32-bit checksums, and the codec unsigned 53-bit ones. */
 const checksum = fc.oneof(int32, fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }));
 const data = fc.uint8Array({ maxLength: 40 });
 /** Whole words. */
@@ -60,7 +60,7 @@ const parity: fc.Arbitrary<ShardReply['parity']> = fc.option(
 
 const type = <Type extends DataMessage['type']>(name: Type): fc.Arbitrary<Type> => fc.constant(name);
 
-/** One for each type: the compiler sees that none is missing. */
+/** One generator per type, so that the compiler reports a missing one. */
 export const DATA_MESSAGES: {
   readonly [Type in DataMessage['type']]: fc.Arbitrary<Extract<DataMessage, { type: Type }>>;
 } = {

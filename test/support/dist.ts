@@ -4,7 +4,7 @@ import { existsSync, readdirSync, statSync } from 'node:fs';
 const root = new URL('../../', import.meta.url);
 let isChecked = false;
 
-/** Fails a test run on a folder without a build, or with half of one, with what to do about it. */
+/** Fails the test run, with instructions, if the build is missing or incomplete. */
 export function requireBuild(): void {
   if (isChecked) return;
   const bundled = new URL('bundle/cli/main.js', root);

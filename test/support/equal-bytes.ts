@@ -11,6 +11,6 @@ function equalBytes(a: unknown, b: unknown): true | undefined {
   return areAlike && Buffer.compare(a, b) === 0 ? true : undefined;
 }
 
-// A worker goes through many files, and would have as many testers.
+// A worker runs many files, and would otherwise register a tester for each.
 if (!(TOLD in globalThis)) expect.addEqualityTesters([equalBytes]);
 Object.assign(globalThis, { [TOLD]: true });

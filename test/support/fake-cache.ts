@@ -12,7 +12,7 @@ import { raftTopology } from './topology.js';
 /** The last cluster version in which large requests take the routes of src/redis/fallback/. */
 export const UNSTAGED_VERSION: number = FEATURE_VERSIONS.stagedBatches - 1;
 
-/** Counts who listens: each session does. */
+/** The number of listeners. Each session is one. */
 class CountedNews extends TopologyUpdates {
   private readonly open = new Set<() => void>();
 
@@ -32,9 +32,9 @@ class CountedNews extends TopologyUpdates {
 
 export class FakeCache {
   readonly service: RpcServer;
-  /** Why it does not serve, for health checks; it answers all the same. */
+  /** The reason that health checks report for not serving. It answers requests anyway. */
   notServing: string | undefined;
-  /** Its own, where the topology does not say it. */
+  /** Its own address, if the topology does not give it. */
   clusterId = '';
   clusterVersion = NEWEST_CLUSTER_VERSION;
   private readonly keyEvents: CountedNews;

@@ -40,7 +40,7 @@ export class FakeNode {
     return this.cache.sessions;
   }
 
-  /** Cuts everything off at once, as a process that is killed does. */
+  /** Closes everything at once, as when a process is killed. */
   kill(): Promise<void> {
     return this.server.close(0);
   }
@@ -49,12 +49,12 @@ export class FakeNode {
     this.cache.setTopology(topology);
   }
 
-  /** Its own, where the topology does not say it. */
+  /** Its own address, if the topology does not give it. */
   set clusterId(clusterId: string) {
     this.cache.clusterId = clusterId;
   }
 
-  /** Why it does not serve, for health checks; it answers all the same. */
+  /** The reason that health checks report for not serving. It answers requests anyway. */
   set obstacle(why: string | undefined) {
     this.cache.notServing = why;
   }

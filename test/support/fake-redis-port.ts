@@ -59,7 +59,7 @@ function describeNode(service: RpcServer, scripts: NodeScripts, owners: SlotOwne
 
 export class FakeRedisPort {
   readonly server: RedisServer;
-  /** For a store whose changes clients are to hear of. */
+  /** Connects a store whose changes are reported to clients. */
   readonly watch = new KeyWatch();
   readonly scripts = new NodeScripts(NULL_LOGGER, this.watch);
   /** Its settings may be changed. */
@@ -80,7 +80,10 @@ export class FakeRedisPort {
     );
   }
 
-  /** @param access who may do what; everybody everything if left out. @param owners of slots, at a port for cluster clients */
+  /**
+   * @param access The permissions. By default every client may do everything.
+   * @param owners The slot owners, for a Redis Cluster port.
+   */
   static async open(execute: Execute, access?: Access, owners?: SlotOwners): Promise<FakeRedisPort> {
     const port = new FakeRedisPort(execute, access, owners);
     port.port = await port.server.listen('127.0.0.1:0');

@@ -9,7 +9,10 @@ export interface FakeKey {
   readonly ttlMs?: number;
 }
 
-/** The bytes of an answer; `hang up` ends the connection, `silence` leaves it open; undefined: as Redis would. */
+/**
+ * The bytes of a reply. `hang up` closes the connection, `silence` leaves it open, and undefined replies as Redis
+ * would.
+ */
 export type Answer = string | undefined;
 
 const WRONG_TYPE = '-WRONGTYPE Operation against a key holding the wrong kind of value\r\n';

@@ -16,7 +16,7 @@ export function leftoversIn({ partition, cap }: SegmentStore): string | undefine
       if (view.kind === RECORD_HASH_HEAD) unclaimedBytes -= decodeHashHead(view).storedBytes;
       if (view.kind !== RECORD_BUCKET) continue;
       if (headOver(partition, view) !== 0) unclaimedBytes += view.sizeBytes;
-      // Where eviction has taken the record that counts the pieces, it takes these in their turn.
+      // If eviction has removed the record that counts the fragments, it evicts them later.
       else if (view.number >= 0 || cap.policy !== 'lru') return 'a bucket belongs to no key';
     }
   }

@@ -20,7 +20,7 @@ export class ValueFiles {
     this.journal = new Map(copyOf?.journal);
   }
 
-  /** As a process does that starts. */
+  /** Lists the files, as a starting process does. */
   read(deps: ReplayDeps): ReturnType<JournalReplay['finish']> & { readonly damagedFiles: readonly number[] } {
     const images: ReadImage[] = [...this.images.values()].map((bytes) => imageIn(bytes, deps));
     const replay = new JournalReplay(images, deps);
@@ -39,27 +39,27 @@ export class ValueFiles {
 }
 
 interface Chore {
-  /** False: there is more to do. Throws where the disk fails. */
+  /** Returns false if there is more to do. Throws if the disk fails. */
   step(): boolean;
-  /** What a power cut leaves of it, where that is not all or nothing. */
+  /** What remains after a power cut, if the operation is not atomic. */
   tear?(prng: Prng): void;
   readonly settle: (error?: Error) => void;
 }
 
-/** Pieces of an image that are taken in one turn. */
+/** The number of image pieces that are written per event-loop iteration. */
 const PIECES_PER_STEP = 3;
 
-/** For one process. */
+/** The disk as one process uses it. */
 export class MemoryDisk implements ValueDisk {
   /** Nothing more can be written; files can be removed. */
   isFull = false;
-  /** Nothing that is asked completes or fails. */
+  /** Whether operations neither complete nor fail. */
   isHung = false;
   /** The groups whose images make no progress, while the journal does. */
   readonly hungImages = new Set<number>();
-  /** What is asked is done before the call returns. */
+  /** Whether operations complete before the call returns. */
   isAtOnce = false;
-  /** For whoever checks that nothing in that file is needed. */
+  /** Lets a checker verify that nothing in the file is still needed. */
   onRemovingJournal: (file: number) => void = () => undefined;
   private readonly files: ValueFiles;
   private readonly later: (task: () => void) => void;
@@ -124,7 +124,7 @@ export class MemoryDisk implements ValueDisk {
     return this.ask(group, () => this.files.images.delete(group) || true);
   }
 
-  /** All that was asked is done now, and so is what will be. */
+  /** Completes all pending operations now, and later ones immediately. */
   hurry(): void {
     this.isAtOnce = true;
     for (const line of this.lines.values()) while (line.length > 0) this.work(line);

@@ -25,7 +25,7 @@ export class MemoryStorage implements RaftStorage {
   /** Entry baseIndex + 1 + i is at i. Only copies of it are lent out. */
   private log: Entry[] = [];
 
-  /** @param confState members of the group before the first entry; empty for a node that is yet to hear of them. */
+  /** @param confState The members before the first entry. It is empty for a node that does not know them yet. */
   constructor(confState: ConfState = EMPTY_CONF_STATE) {
     this.latestSnapshot = { metadata: { index: 0, term: 0, confState }, data: EMPTY_BYTES };
   }
@@ -90,7 +90,7 @@ export class MemoryStorage implements RaftStorage {
     return this.latestSnapshot;
   }
 
-  /** Drops the entries up to and including `index`. Those that are gone already are no fault. */
+  /** Drops the entries up to and including `index`. Entries that were dropped already are ignored. */
   compact(index: number): void {
     if (index <= this.baseIndex) return;
     const term = this.term(index);

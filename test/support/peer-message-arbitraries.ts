@@ -28,7 +28,7 @@ const envelope = { to: number, from: number, term: number };
 const type = <Type extends PeerMessage['type']>(name: Type): fc.Arbitrary<Type> => fc.constant(name);
 const vote = { ...envelope, lastIndex: number, lastTerm: number, transfer: fc.boolean() };
 
-/** One for each type: the compiler sees that none is missing. */
+/** One generator per type, so that the compiler reports a missing one. */
 export const PEER_MESSAGES: {
   readonly [Type in PeerMessage['type']]: fc.Arbitrary<Extract<PeerMessage, { type: Type }>>;
 } = {

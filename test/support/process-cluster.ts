@@ -17,12 +17,12 @@ import { MAX_WAIT_MS, until } from './until.js';
 
 export const DCACHE = join(import.meta.dirname, '../../bin/dcache');
 
-/** What the nodes of a cluster are started with alike. */
+/** The settings that all nodes of a cluster share. */
 export interface ClusterShape {
   readonly mode: Mode;
-  /** That found it: n1, n2, ... */
+  /** The number of founders: n1, n2, ... */
   readonly nodes: number;
-  /** ecc mode: the code RS(k, m), by the number of nodes if left out. */
+  /** The code RS(k, m) of ecc mode. The default depends on the number of nodes. */
   readonly code?: { readonly k: number; readonly m: number };
   /** The number of workers of each planned node, in ecc mode. */
   readonly workers?: number;
@@ -57,7 +57,7 @@ export class ProcessCluster {
   environmentOf: (id: string) => Readonly<Record<string, string>> = () => ({});
   /** The program that a node runs when it is started: another release than this build, for example. */
   programOf: (id: string) => string = () => DCACHE;
-  /** What the test shows of itself. */
+  /** The credentials that the test presents. */
   credentials: ClientCredentials = {};
   private readonly nodes = new Map<string, Child>();
   private readonly children: Child[] = [];
@@ -67,7 +67,7 @@ export class ProcessCluster {
     this.shape = shape;
   }
 
-  /** A cluster that serves. Rejects with what the nodes say when it does not. */
+  /** Starts a cluster and waits until it serves. Rejects with the nodes' output if it does not. */
   static async start(shape: ClusterShape, flags: NodeFlags = {}): Promise<ProcessCluster> {
     const cluster = new ProcessCluster(shape);
     try {
@@ -105,7 +105,7 @@ export class ProcessCluster {
     return [...this.plans.values()].map(({ client }) => client);
   }
 
-  /** The command line that starts a node: the same again after it has died. `changed` replaces flags or adds some. */
+  /** Returns the command line of a node, which is the same at each start. `changed` replaces or adds flags. */
   startCommand(id: string, changed: NodeFlags = {}): string[] {
     const flags = Object.entries({ ...this.flagsOf(id), ...this.common, ...changed });
     const program = this.programOf(id);
@@ -161,7 +161,7 @@ export class ProcessCluster {
     }
   }
 
-  /** Waits until the nodes of these names (or all) say that they serve, and agree. Resolves with the word of the first. */
+  /** Waits until the named nodes, or all, report that they serve, and agree. Resolves with the report of the first. */
   async untilServing(...ids: string[]): Promise<ClusterReport> {
     const wanted = ids.length > 0 ? ids : [...this.plans.keys()];
     return this.until(`${wanted.join(', ')} serve`, async () => {
@@ -172,7 +172,7 @@ export class ProcessCluster {
     });
   }
 
-  /** The name of the node that leads, as soon as one of `ids` (or all) does and the first of them knows it. */
+  /** Returns the name of the leader, as soon as one of `ids` (or of all nodes) leads and the first of them knows it. */
   async leader(...ids: string[]): Promise<string> {
     const wanted = ids.length > 0 ? ids : [...this.plans.keys()];
     return this.until(`one of ${wanted.join(', ')} leads`, async () => {

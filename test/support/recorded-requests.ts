@@ -20,14 +20,14 @@ export interface Asker {
   close(): Promise<void>;
 }
 
-/** Who asks, and where it is written down. */
+/** The client, and the history that records its requests. */
 export interface RecordedClient {
   readonly name: string;
   readonly client: Asker;
   readonly recorder: KvRecorder;
 }
 
-/** Sends one request. Its values stand for the ones that `expand` makes of them. Rejects only for a defect of the caller. */
+/** Sends one request, whose values `expand` converts to the real ones. Rejects only for a bug in the caller. */
 export async function request(
   { name, client, recorder }: RecordedClient,
   key: string,
@@ -47,7 +47,7 @@ export async function request(
   }
 }
 
-/** The version that a result tells of, if any. */
+/** Returns the version in a result, if any. */
 export function versionIn(result: KvResult): number | undefined {
   return 'version' in result ? result.version : undefined;
 }
@@ -81,7 +81,7 @@ async function perform(client: DcacheClient, key: string, input: KvInput, option
     }
     case 'set': {
       const { value, condition } = input;
-      // The value before travels back; that of a sized one would be as large.
+      // The reply contains the previous value, which would be as large as a sized value.
       const getOld = !isSized(value);
       const { applied, version, old } = await client.set(key, expand(value), {
         ...options,
@@ -108,7 +108,7 @@ async function perform(client: DcacheClient, key: string, input: KvInput, option
   }
 }
 
-/** That a value is no number is an answer too. */
+/** An error for a value that is not a number counts as a result. */
 async function increment(client: DcacheClient, key: string, delta: bigint, options: CallOptions): Promise<KvResult> {
   try {
     return { type: 'incr', value: String(await client.increment(key, delta, options)) };

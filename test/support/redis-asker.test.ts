@@ -18,7 +18,7 @@ afterEach(async () => {
   for (const each of open.splice(0)) await each.close();
 });
 
-/** A port that answers as it is told; resolves with its address. Each request is noted in `seen`. */
+/** Starts a port with scripted replies, and resolves with its address. Each request is recorded in `seen`. */
 async function port(answer: (request: string) => string, seen: string[] = []): Promise<string> {
   const sockets = new Set<Socket>();
   const server: Server = createServer((socket) => {

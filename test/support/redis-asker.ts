@@ -13,22 +13,22 @@ import { errorOfReply } from './redis-errors.js';
 import { RedisPipeline } from './redis-pipeline.js';
 import { contract, expand, isSized } from './sized-values.js';
 
-/** From node to node, for one request. */
+/** The maximum number of redirections per request. */
 const MAX_REDIRECTIONS = 5;
 const NO_NUMBER = /^ERR (value is not an integer|increment or decrement would overflow)/;
 
 export class RedisAsker implements Asker {
   private readonly addresses: readonly string[];
   private readonly connections = new Map<string, Promise<RedisPipeline>>();
-  /** Those that were too slow for a request, with others still on them. */
+  /** The connections on which a request timed out, and which still carry others. */
   private readonly left: RedisPipeline[] = [];
-  /** By slot, as far as nodes have told with MOVED. */
+  /** The slot owners that MOVED replies have named. */
   private readonly owners = new Map<number, string>();
-  /** Where a request goes of which no owner is known. */
+  /** The node for requests whose owner is unknown. */
   private turn = 0;
   private deletes = 0;
 
-  /** @param addresses host:port, of one kind of port: the next one is asked when one does not answer */
+  /** @param addresses host:port, all of one kind of port. The next one is used when one does not reply. */
   constructor(addresses: readonly string[]) {
     this.addresses = addresses;
   }
@@ -93,7 +93,7 @@ export class RedisAsker implements Asker {
       return await connection.ask(words, deadlineMs);
     } catch (error) {
       if (this.owners.get(slot) === address) this.owners.delete(slot);
-      // The next request tries another node, or this one anew.
+      // The next request tries another node, or reconnects to this one.
       if (this.connections.get(address) === opening) {
         this.connections.delete(address);
         this.turn++;
@@ -114,7 +114,7 @@ async function set(
 ): Promise<KvResult> {
   if (condition?.type === 'version') throw new TypeError('Redis has no versions');
   const option = condition === undefined ? [] : [condition.type === 'absent' ? 'NX' : 'XX'];
-  // The value before travels back; that of a sized one would be as large.
+  // The reply contains the previous value, which would be as large as a sized value.
   if (isSized(value)) return { type: 'set', applied: (await send('SET', key, expand(value), ...option)) !== null };
   const reply = await send('SET', key, value, ...option, 'GET');
   const old = reply === null ? null : contract(reply);
@@ -128,7 +128,7 @@ async function remove(key: string, asksValue: boolean, send: Send): Promise<KvRe
   return { type: 'delete', deleted: value !== null, old: value === null ? null : contract(value) };
 }
 
-/** Of a reply that is no error. */
+/** Converts a reply that is not an error. */
 function valueOf(reply: string): string | null {
   if (!reply.startsWith('$')) return reply.slice(1, -2);
   return reply.startsWith('$-1') ? null : reply.slice(reply.indexOf('\r\n') + 2, -2);

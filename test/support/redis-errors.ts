@@ -4,7 +4,7 @@
  */
 import { DcacheError } from '../../src/base/errors.js';
 
-/** @param text of the reply, without the dash in front */
+/** @param text The reply without its leading dash. */
 export function errorOfReply(text: string): DcacheError {
   if (/^(TRYAGAIN|CLUSTERDOWN|LOADING|OOM) /.test(text)) return new DcacheError('OVERLOADED', text);
   if (text.startsWith('ERR outcome unknown')) return new DcacheError('OUTCOME_UNKNOWN', text);

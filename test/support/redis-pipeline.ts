@@ -43,7 +43,7 @@ export class RedisPipeline {
     });
   }
 
-  /** Sends nothing more; ends with the last reply that is awaited. */
+  /** Sends nothing more, and closes after the last pending reply. */
   leave(): void {
     this.isLeft = true;
     if (this.waiting.length === 0) this.close();

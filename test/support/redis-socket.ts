@@ -59,7 +59,7 @@ export class RedisSocket {
     return reply;
   }
 
-  /** All that comes until the other side hangs up. */
+  /** Returns everything received until the peer closes the connection. */
   async rest(): Promise<string> {
     while (await this.more());
     return this.received.toString('latin1');
@@ -105,7 +105,7 @@ export function request(...args: (string | Uint8Array)[]): Buffer {
   return Buffer.concat([Buffer.from(`*${args.length}${CRLF}`), ...bulks]);
 }
 
-/** Behind the reply that begins at `from`; undefined while it is not whole. */
+/** Returns the end of the reply that begins at `from`, or undefined while it is incomplete. */
 export function endOfReply(bytes: Buffer, from: number): number | undefined {
   const scan = { at: from, items: 1 };
   return advance(bytes, scan) ? scan.at : undefined;

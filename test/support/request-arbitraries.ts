@@ -19,7 +19,7 @@ import {
   type WriteRequest,
 } from '../../src/store/requests.js';
 
-/** Few different keys, so that requests meet. */
+/** There are few different keys, so that requests collide. */
 export const someKey: fc.Arbitrary<Uint8Array> = fc.oneof(
   fc.constantFrom('a', 'b', 'ab', '\u0000', 'ÿ').map((text) => Uint8Array.from(text, (letter) => letter.charCodeAt(0))),
   fc.uint8Array({ minLength: 1, maxLength: 40 }),
@@ -39,7 +39,7 @@ export const someCondition: fc.Arbitrary<Condition> = fc.oneof(
   fc.integer({ min: 1, max: 20 }).map((wanted): Condition => ({ type: 'version', version: wanted })),
 );
 
-/** Of times before and after those that tests have. */
+/** Times before and after those that tests use. */
 const someTime = fc.oneof(fc.integer({ min: 0, max: 2_000_000 }), fc.integer({ min: 0, max: 3_000_000_000_000 }));
 
 const foreverOrTtl: fc.Arbitrary<Lifetime> = fc.oneof(
@@ -55,7 +55,7 @@ const someDecimal = fc.oneof(
 
 const isAsked = fc.option(fc.constant(true as const), { nil: undefined });
 
-/** Leaves out what was not given: a codec does. */
+/** Omits undefined fields, as a codec does. */
 function given<Value extends object>(value: Value): Value {
   return Object.fromEntries(Object.entries(value).filter(([, field]) => field !== undefined)) as Value;
 }
@@ -130,7 +130,7 @@ const someGet: fc.Arbitrary<Extract<KeyRequest, { type: 'get' }>> = fc.oneof(
   fc.record({ type: fc.constant('get' as const), key: someKey, hash: someHashQuestion }),
 );
 
-/** What a transaction is made of. */
+/** The requests that a transaction may contain. */
 export const someKeyRequest: fc.Arbitrary<KeyRequest> = fc.oneof(
   { weight: 7, arbitrary: someKeyWrite },
   someGet,
@@ -150,7 +150,7 @@ const someTransaction: fc.Arbitrary<WriteRequest> = fc
   })
   .map((parts) => ({ type: 'transaction', key: parts.requests[0]?.key ?? new Uint8Array(1), ...parts }));
 
-/** Between nodes: it is in no log. */
+/** This is sent only between nodes, and never logged. */
 const someScripted: fc.Arbitrary<WriteRequest> = fc
   .tuple(someTransaction, fc.record({ program: fc.uint8Array({ maxLength: 9 }), readsOnly: fc.boolean() }))
   .map(([transaction, script]) => ({ ...transaction, script }) as WriteRequest);
@@ -177,7 +177,7 @@ export const someRead: fc.Arbitrary<ReadRequest> = fc.oneof(
   fc.constant<ReadRequest>({ type: 'count' }),
 );
 
-/** Of who computes a value; no log has them. */
+/** The requests of getOrSet, which are never logged. */
 const someOfMaker: fc.Arbitrary<KvRequest> = fc.oneof(
   somePlainGet.map((request) => ({ ...request, notesMiss: true as const })),
   fc.record({
@@ -206,7 +206,7 @@ const someScanEntry: fc.Arbitrary<ScanEntry> = fc
 
 const maybeValue = fc.oneof(someValue, fc.constant(null));
 
-/** An expired key, for one that lives for ever has neither. */
+/** A key with a TTL. A key without one has neither field. */
 const timesLeft = fc.oneof(
   fc.constant({ ttlMs: null, expiresAtMs: null }),
   fc.record({ ttlMs, expiresAtMs: someTime.map((atMs) => atMs + 1) }),
@@ -258,7 +258,7 @@ const someRejection: fc.Arbitrary<Rejection> = fc.record({
   message: fc.string(),
 });
 
-/** Of what a node answers with success; a rejected write travels as an error, a pinned value in pieces. */
+/** Generates successful replies. A rejected write is sent as an error, and a pinned value in pieces. */
 export const someReply: fc.Arbitrary<Exclude<KvReply, { type: 'rejected' | 'pinned' }>> = fc.oneof(
   { weight: 9, arbitrary: someKeyReply },
   fc.string().map((miss) => ({ type: 'get' as const, value: null, version: 0, miss })),

@@ -15,17 +15,17 @@ export function isSized(value: string): boolean {
   return SIZED.test(value);
 }
 
-/** What is sent for a value of a history. Longest for a sized one: its bytes. */
+/** Returns the bytes that are sent for a value of a history. */
 export function expand(value: string): string {
   const wanted = SIZED.exec(value)?.[1];
   if (wanted === undefined) return value;
-  // The name again and again, so that bytes of another value, or in another place, are other bytes.
+  // The name is repeated, so that bytes from another value or another offset differ.
   const filler = `${value} `;
   const bytes = Math.max(Number(wanted), filler.length);
   return filler.repeat(Math.ceil(bytes / filler.length)).slice(0, bytes);
 }
 
-/** The value of a history that this is. */
+/** Returns the value of a history that these bytes represent. */
 export function contract(bytes: string): string {
   if (!bytes.startsWith('~')) return bytes;
   const value = bytes.slice(0, bytes.indexOf(' '));

@@ -1,13 +1,13 @@
 /** Polls for a condition in other processes, which no event in this process signals. */
 
 /**
- * Between two looks: a tenth of the time that has been waited, within these. To ask five nodes how they are takes 20 ms of processor time,
- * which scenes that run beside each other would rather have themselves.
+ * The poll interval is a tenth of the time waited so far, within these bounds. Polling five nodes takes 20 ms of CPU
+ * time, which concurrent scenes need.
  */
 const MIN_POLL_MS = 50;
 const MAX_POLL_MS = 200;
 
-/** Far longer than anything takes that works, also on a machine with ten times as much to do as it can. */
+/** This far exceeds any successful wait, even on a machine that is overloaded tenfold. */
 export const MAX_WAIT_MS = 300_000;
 
 export interface UntilOptions {
@@ -17,8 +17,8 @@ export interface UntilOptions {
 }
 
 /**
- * Resolves with the first value of `condition` that is neither false nor undefined; asks again and again until then. Rejects
- * with what `condition` throws, or after the deadline.
+ * Polls `condition`, and resolves with its first value that is neither false nor undefined. Rejects with its error, or
+ * after the deadline.
  */
 export async function until<T>(
   what: string,

@@ -11,7 +11,7 @@ export class VirtualScheduler implements Scheduler {
   private readonly thisTurn: (() => void)[] = [];
   private readonly otherTurns: (() => void)[] = [];
   private timers: Timer[] = [];
-  /** Turns of the event loop so far. */
+  /** The number of event-loop iterations so far. */
   turns = 0;
 
   soon(task: () => void): void {
@@ -38,7 +38,7 @@ export class VirtualScheduler implements Scheduler {
     return this.now;
   }
 
-  /** The thread does not run for so long: what is due meanwhile is late. */
+  /** Blocks the thread for that long, so that timers due meanwhile fire late. */
   hold(ms: number): void {
     this.now += ms;
   }

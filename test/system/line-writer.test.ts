@@ -25,7 +25,7 @@ afterEach(() => {
   rmSync(folder, { recursive: true });
 });
 
-/** A pipe with nobody reading yet: it takes some tens of kilobytes and then says EAGAIN. */
+/** Creates a pipe without a reader, which accepts some tens of kilobytes and then fails with EAGAIN. */
 function pipe(): { readonly readEnd: number; readonly writeEnd: number } {
   const path = join(folder, 'pipe');
   execFileSync('mkfifo', [path]);
@@ -129,7 +129,7 @@ describe('a disk that is full', NEEDS_DEV_FULL, () => {
       writer.write(line);
       await writer.flush(LONG_TIMEOUT_MS);
     }
-    // The same descriptor number now leads to a file that takes what it is given.
+    // The same descriptor number now refers to a file that accepts writes.
     closeSync(fd);
     expect(openSync(path, 'a')).toBe(fd);
     writer.write('d\n');

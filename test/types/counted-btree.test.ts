@@ -7,7 +7,7 @@ import { PlainFields } from './plain-fields.js';
 
 type Work<Result> = (ordered: CountedBTree) => Result;
 
-/** Runs one command, which knows nothing of the one before. */
+/** Runs one command, without any state from the previous one. */
 function run<Result>(fields: PlainFields, options: OrderedOptions, work: Work<Result>): Result {
   const ordered = new CountedBTree(fields, options);
   const result = work(ordered);

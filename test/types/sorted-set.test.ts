@@ -26,7 +26,7 @@ test('scores compare as their bytes do, and there is one zero', () => {
   );
 });
 
-/** Runs one command, which knows nothing of the one before. */
+/** Runs one command, without any state from the previous one. */
 function runOn<Result>(fields: PlainFields, work: (set: SortedSet) => Result): Result {
   const set = new SortedSet(fields);
   const result = work(set);

@@ -24,7 +24,7 @@ let scheduler = new VirtualScheduler();
 let dictionaries = NO_DICTIONARIES;
 let commands: DictionaryCommand[] = [];
 let jobs: TrialJob[] = [];
-/** What the next trials find. */
+/** The results of the next trials. */
 let trial: Omit<Trial, 'dictionary'>;
 let leads = true;
 const store = smallStore();

@@ -54,7 +54,7 @@ function put(key: string): void {
   store.apply(writes.of({ type: 'set', ...set }));
 }
 
-/** Until there is nothing more to log. Returns the keys of what was. */
+/** Runs until there is nothing more to log, and returns the logged keys. */
 function repackAll(): readonly string[] {
   const keys: string[] = [];
   for (let logged = repacking.next(); logged !== undefined && logged.length > 0; logged = repacking.next()) {

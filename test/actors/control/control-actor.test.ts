@@ -46,7 +46,7 @@ class DamageableLog extends MemoryRaftLog {
   }
 }
 
-/** Raft node 1 of three, alone with what the test lets the others say. */
+/** Creates Raft node 1 of three. The test sends the messages of the other two. */
 class Fixture {
   readonly scheduler = new VirtualScheduler();
   readonly log = new DamageableLog();

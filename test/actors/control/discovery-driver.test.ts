@@ -39,7 +39,7 @@ test('the names leave a leader that fails before it has announced a manual failo
   const { leader } = cluster;
   const before = leader.directory?.names[0] ?? expect.fail('there is a master');
   leader.control.requestFailover({ index: 0, epoch: before.epoch });
-  // The new directory is still on its way, and is lost.
+  // The new directory is still in flight, and is lost.
   cluster.silent.add(leader.raftId);
   expect(namesAt(leader)[0]).not.toBe(before.nodeId);
   await untilNamesLeave(cluster, leader);

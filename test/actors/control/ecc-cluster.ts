@@ -28,9 +28,9 @@ export class EccNode {
   readonly control: ControlActor;
   readonly log: MemoryRaftLog;
   readonly letGo: GroupEpoch[] = [];
-  /** Groups that it has let go of as planned. */
+  /** The groups that it has released for a planned handover. */
   readonly handedOver: GroupEpoch[] = [];
-  /** Whether it does what it is asked for there. */
+  /** Whether it complies with handover requests. */
   handsOver = true;
   readonly failures: unknown[] = [];
   view: ClusterView | undefined;
@@ -38,7 +38,6 @@ export class EccNode {
   map: ClusterMap = EMPTY_MAP;
   mapIndex = 0;
   grant: LeaseGrant = { leaseEndMs: 0, mapIndex: 0, exceptGroups: [] };
-  /** Of the main thread. */
   mainHangs = false;
   restored = 0;
   private pulse = 0;
@@ -77,12 +76,12 @@ export class EccNode {
     );
   }
 
-  /** Whether its main thread may answer by itself. */
+  /** Whether its main thread may serve local reads. */
   get holdsLease(): boolean {
     return this.grant.mapIndex <= this.mapIndex && this.cluster.scheduler.nowMs() < this.grant.leaseEndMs;
   }
 
-  /** Its main thread has this to say from now on. */
+  /** Sets the report of its main thread. */
   say(changed: Partial<DataReport>): void {
     this.report = { ...this.report, ...changed };
     this.control.report(this.report);
@@ -93,7 +92,7 @@ export class EccNode {
     if (event.type === 'discovery') this.directory = event.view.directory;
     if (event.type === 'restore') this.restored = event.index;
     if (event.type === 'let-go') this.letGo.push(...event.groups);
-    // Nothing is under way there, ever.
+    // That transport never has messages in flight.
     if (event.type === 'hand-over' && this.handsOver) {
       const known = (asked: GroupEpoch): boolean =>
         this.handedOver.some(({ group, epoch }) => group === asked.group && epoch === asked.epoch);
@@ -142,7 +141,7 @@ export class EccCluster {
   readonly m: number;
   readonly replaceAfterMs: number;
   readonly nodes: EccNode[] = [];
-  /** Raft ids that nothing comes from and nothing reaches. */
+  /** The Raft IDs of the nodes that are partitioned from all others. */
   readonly silent = new Set<number>();
 
   constructor(k: number, m: number, replaceAfterMs = 0) {
@@ -160,7 +159,7 @@ export class EccCluster {
     for (const { control } of this.nodes) control.start();
   }
 
-  /** The one that leads, by its own word; of several the one in the newest term. */
+  /** Returns the node that considers itself the leader in the newest term. */
   get leader(): EccNode {
     const leaders = this.nodes.filter(({ view }) => view?.role === 'leader');
     leaders.sort((a, b) => (b.view?.term ?? 0) - (a.view?.term ?? 0));
@@ -184,7 +183,7 @@ export class EccCluster {
     });
   }
 
-  /** The process of that node ends and a new one begins on the same disk. */
+  /** Restarts the node's process on the same disk. */
   async restart(node: EccNode): Promise<EccNode> {
     await node.control.dispose();
     const next = new EccNode(this, node.raftId, (node.self.incarnation + 1) as Incarnation, node.log);
@@ -193,7 +192,7 @@ export class EccCluster {
     return next;
   }
 
-  /** Lets time pass until `condition` holds, 5 s at most. */
+  /** Advances the clock until `condition` holds, for at most 5 s. */
   async until(what: string, condition: () => boolean): Promise<void> {
     for (let waitedMs = 0; !condition(); waitedMs += 10) {
       if (waitedMs >= 5_000) throw new Error(`in vain: ${what}`);
@@ -201,7 +200,7 @@ export class EccCluster {
     }
   }
 
-  /** Until the groups are created and everybody knows it. */
+  /** Waits until every node knows the groups. */
   async settle(): Promise<void> {
     await this.until('all know the groups', () => this.nodes.every(({ map }) => map.groups.length > 0));
     await this.until('all hold leases', () => this.nodes.every(({ holdsLease }) => holdsLease));

@@ -91,7 +91,7 @@ export class LoneLeader {
     await this.scheduler.settle();
   }
 
-  /** Elects it and lets it found its cluster. */
+  /** Elects the node and lets it bootstrap its cluster. */
   async lead(founders: readonly Member[] = [member(1)]): Promise<void> {
     await this.elect();
     await this.propose(encodeMemberCommand({ type: 'found', clusterId: CLUSTER, founders }));

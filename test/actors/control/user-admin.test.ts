@@ -10,13 +10,13 @@ let users: UserTable;
 let version: number;
 let office: UserAdmin;
 
-/** What has been committed is applied here when the test says so. */
+/** The test decides when committed commands are applied. */
 function apply(): void {
   for (const entry of node.committed.splice(0)) users.onEntry(entry);
   office.onApplied();
 }
 
-/** The outcome of a change, with the scheduler run until it has one. */
+/** Runs the scheduler until the change has an outcome, and returns it. */
 async function settled(change: Promise<void>): Promise<unknown> {
   const outcome = change.catch((error: unknown) => error);
   for (let i = 0; i < 3; i++) {
@@ -74,7 +74,7 @@ test('concurrent changes are planned in sequence', async () => {
     settled(office.change({ name: 'app', role: 'write' })),
     settled(office.remove('ann')),
   ]);
-  // Without ann nobody would be in charge of app.
+  // Without ann, no user could administer app.
   expect(await outcomes).toMatchObject([undefined, undefined, { code: 'INVALID_ARGUMENT' }]);
   expect(names()).toEqual(['ann', 'app']);
 });

@@ -7,7 +7,7 @@ import { EMPTY_CONF_STATE } from '../../../src/raft/types.js';
 import { founders, nodeIdentity } from '../../cluster/some-members.js';
 
 interface Cluster {
-  /** Raft ids; those that are up beside node 1, which is asked. */
+  /** The Raft IDs of the nodes that are up, besides node 1, which is queried. */
   readonly voters: readonly number[];
   readonly learners?: readonly number[];
   readonly up: readonly number[];

@@ -13,7 +13,7 @@ const TOO_LATE = new DcacheError('DEADLINE_EXCEEDED', 'too late');
 let scheduler: VirtualScheduler;
 let requests: PendingRequests;
 let routed: PendingRequest[];
-/** By another node. */
+/** Whether another node forwarded the request. */
 let refused: PendingRequest[];
 beforeEach(() => {
   scheduler = new VirtualScheduler();
@@ -31,7 +31,7 @@ const accept = (request: KvRequest = GET, timeoutMs = 1_000): Promise<KvReply> =
     if (pending !== undefined) routed.push(pending);
   });
 
-/** What has become of a promise so far. */
+/** Tracks the current outcome of a promise. */
 function watch(promise: Promise<unknown>): { outcome: unknown } {
   const watched: { outcome: unknown } = { outcome: 'open' };
   promise.then(

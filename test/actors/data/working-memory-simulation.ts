@@ -27,7 +27,7 @@ export class WorkingMemorySimulation {
   private readonly prng: Prng;
   private readonly nodes: readonly SimulatedNode[];
   private readonly owners = Array.from({ length: OWNERS }, () => ({}));
-  /** The stalled requests that nobody has dropped, because they delay nobody. */
+  /** The stalled requests that have not been dropped, because they delay no other. */
   private readonly stalled = new Set<readonly Claim[]>();
   private violation: string | undefined;
 

@@ -51,7 +51,7 @@ test('overwrites while a data holder is down leave no extra dead bytes, because 
   const before = table.writtenBytes;
   expect(table.droppedCount).toBeGreaterThan(3);
   for (let round = 1; round <= 6; round++) {
-    // Not all of them, so that there are segments with some live records.
+    // Only some keys are affected, so that segments keep live records.
     await overwrite(
       round,
       KEYS.filter((_, at) => at % 4 !== 0),
@@ -61,7 +61,7 @@ test('overwrites while a data holder is down leave no extra dead bytes, because 
   await cluster.scheduler.advance(5_000);
   expect(table.writtenBytes).toBeLessThan(before * 1.25);
   expect(table.liveBytes / table.writtenBytes).toBeGreaterThan(0.85);
-  // Its own parity shards, and those that it acts for, have given the memory back.
+  // Its own parity shards and the partitions that it acts for have released their memory.
   expect(replicaOf(cluster, ACTING)?.parity?.heldBytes).toBeLessThan(before * 1.5);
   await expectValues((at) => (at % 4 === 0 ? 0 : 6));
   expect(failures()).toEqual([]);

@@ -39,7 +39,10 @@ const without = (map: ClusterMap): ClusterMap =>
 const readAll = (): Promise<Outcome[]> => cluster.executeAll(KEYS.map(get), 9_000, () => undefined);
 const damaged = (): unknown => cluster.node(ACTING).reports.at(-1)?.damaged;
 
-/** n2 dies while this is the map, and a bit flips. @returns the segment that nobody can decode any more. */
+/**
+ * Kills n2 under this map, and flips a bit.
+ * @returns The segment that can no longer be decoded.
+ */
 async function damageOne(map: ClusterMap): Promise<number> {
   await cluster.executeAll(KEYS.map(set), 1_000, () => undefined);
   cluster.kill(2);

@@ -46,7 +46,7 @@ interface Forwarded {
 let scheduler: VirtualScheduler;
 let router: EccRouter;
 let forwarded: Forwarded[];
-/** What reached the services here, by partition. */
+/** The requests that reached the local services, by partition. */
 let served: Map<string, PendingRequest[]>;
 let hasServices: boolean;
 let troubles: UnavailableGroups;
@@ -93,7 +93,7 @@ function execute(request: KvRequest, { timeoutMs = 5_000, forwardedHere = false 
   return tracked;
 }
 
-/** A key of that partition. */
+/** Returns a key of that partition. */
 function keyIn(group: number, position: number, map: ClusterMap = MAP): Uint8Array {
   for (let i = 0; ; i++) {
     const key = new TextEncoder().encode(`key-${i}`);

@@ -8,7 +8,7 @@ describe('the load of shard positions', () => {
   let nowMs = 0;
   let cpuTimeMs = 0;
   let meter = new LoadMeter(() => 0);
-  /** Answered by group. */
+  /** The number of answered requests by group. */
   const requests = new Map<number, number>();
 
   beforeEach(() => {
@@ -17,7 +17,10 @@ describe('the load of shard positions', () => {
     meter = new LoadMeter(() => cpuTimeMs);
   });
 
-  /** @param rates requests a second by group. @param busy part of a processor that the node takes */
+  /**
+   * @param rates Requests per second by group.
+   * @param busy The share of one core that the node uses.
+   */
   function pass(ms: number, busy: number, rates: Readonly<Record<number, number>>): void {
     for (const endMs = nowMs + ms; nowMs < endMs; nowMs += SECOND) {
       meter.check(nowMs, () => [...requests].map(([group, count]) => ({ group, bytes: group * 100, requests: count })));

@@ -30,7 +30,7 @@ const set = (key: string, size: number): KvRequest => ({
   returnOld: false,
 });
 
-/** Something that `ttl` may take before its time. */
+/** A TTL, so that the `ttl` policy may evict the key. */
 const mortal = (policy: EvictionPolicy): { lifetime: Lifetime } => {
   return { lifetime: policy === 'ttl' ? { type: 'ttl', ttlMs: 86_400_000 } : FOREVER };
 };
@@ -50,7 +50,7 @@ function expectWithinCaps(): void {
   }
 }
 
-/** All requests at once, at nodes in turn. */
+/** Sends all requests at once, round-robin to the nodes. */
 function all(requests: readonly KvRequest[], ms = 4_000): Promise<Outcome[]> {
   return cluster.executeAll(requests, ms, expectWithinCaps);
 }
@@ -58,7 +58,7 @@ function all(requests: readonly KvRequest[], ms = 4_000): Promise<Outcome[]> {
 const isRefused = (outcome: Outcome): boolean => outcome instanceof DcacheError && outcome.code === 'STORE_FULL';
 const isApplied = (outcome: Outcome): boolean => !(outcome instanceof DcacheError) && outcome?.type === 'set';
 
-/** Keys that were taken until all writers were refused. */
+/** Writes until every writer is refused, and returns the accepted keys. */
 async function fill(size: number): Promise<string[]> {
   const keys: string[] = [];
   for (let round = 0; round < 2_000; round++) {
@@ -201,7 +201,7 @@ test.each([
       const outcomes = await all(requests);
       expect(outcomes.filter((outcome) => !isApplied(outcome)).map(String)).toEqual([]);
     }
-    // Nothing goes that need not: the primaries could hold more, the one node with the parity is full.
+    // Nothing is evicted needlessly: the primaries could hold more, but the parity holder is full.
     const found = await all(keys.map(get));
     const there = found.filter(
       (outcome) => outcome !== undefined && 'value' in outcome && outcome.value !== null,

@@ -56,7 +56,7 @@ const valueBytes = (outcome: Outcome): number => {
 const isHit = (outcome: Outcome): boolean => valueBytes(outcome) > 0;
 const sum = (numbers: readonly number[]): number => numbers.reduce((a, b) => a + b, 0);
 
-/** Of each partition, what lives in it. */
+/** The live bytes of each partition. */
 function ledBytes(): number[] {
   const stores = cluster.nodes.flatMap(({ replicas }) => {
     return replicas.flatMap((replica) => [0, 1].map((position) => replica.primary(position)?.store));
@@ -116,7 +116,7 @@ test('with lru, large values evict about their size of small ones, and no key th
   for (let i = 0; i < 8; i++) {
     expect((await all([...read.map(get), set(`large ${i}`, 4 * MIB)])).filter(isSet)).toHaveLength(1);
   }
-  // Where the value is, and where its parity is.
+  // The data holder and the parity holder of the value.
   expect(sum(ledBytes())).toBeGreaterThan(before - 32 * MIB);
   expect((await all(read.map(get))).filter(isHit)).toHaveLength(read.length);
 });

@@ -18,7 +18,7 @@ afterEach(() => {
   expect(cluster.nodes.flatMap((node) => node.failures)).toEqual([]);
 });
 
-/** What is dead, and the log, copies of open segments and parity, for whatever it was. */
+/** The allowance for dead bytes, the log, copies of open segments, and parity. */
 const wasteBytes = (): number =>
   cluster.nodes.reduce((sum, { side }) => {
     const { dead = 0, tail = 0, parity = 0 } = side.storeStats.bytesFor;

@@ -45,7 +45,7 @@ function expectWithinCaps(): void {
   }
 }
 
-/** All requests at once, at the living nodes in turn. */
+/** Sends all requests at once, round-robin to the live nodes. */
 function all(requests: readonly KvRequest[], ms = 6_000): Promise<Outcome[]> {
   return cluster.executeAll(requests, ms, expectWithinCaps);
 }
@@ -58,8 +58,8 @@ const isMiss = (outcome: Outcome): boolean =>
   !(outcome instanceof DcacheError) && outcome?.type === 'get' && outcome.value === null;
 
 /**
- * It comes back with nothing, learns what it has to hold, and leads again. Where a primary has too little memory to keep its log for the learner, it gives
- * up, and the leader of the map lets the learner begin anew.
+ * Restarts the node empty, and waits until it has resynced and is the primary again. If a primary has too little memory
+ * to keep its log for the learner, it aborts the stream, and the Raft leader restarts the learner.
  */
 async function takeN2Back(): Promise<void> {
   const member = life(2, 2);
@@ -128,7 +128,7 @@ describe('a full cluster without one of its nodes', () => {
       expect(outcomes.filter((outcome) => !isApplied(outcome)).map(String)).toEqual([]);
     }
     await loseN2(cluster);
-    // Only the keys of the dead are written, more than all that the stand-in may hold.
+    // Only the dead node's keys are written, with more data than the acting primary can hold.
     const keys = keysOfTheDead('after');
     let hits = 0;
     for (let round = 0; round < 60; round++) {
@@ -137,7 +137,7 @@ describe('a full cluster without one of its nodes', () => {
       expect(outcomes.filter((outcome) => !isApplied(outcome)).map(String), `round ${round}`).toEqual([]);
       hits += (await all(written.slice(0, 20).map(get))).filter(isHit).length;
     }
-    // What has just been written is not what goes first.
+    // The newest writes are not evicted first.
     expect(hits).toBeGreaterThan(20 * 60 * 0.95);
   });
 
@@ -244,7 +244,7 @@ describe('a full cluster without one of its nodes', () => {
     const prng = new Prng(7);
     const generator = keysOfTheDead('any');
     const keys = Array.from({ length: 500 }, (_, i) => (i % 4 === 0 ? generator.next().value : `other ${i}`));
-    /** By key: length of the value that was written last; undefined when the key is gone. */
+    /** The length of the last written value by key, or undefined if the key was removed. */
     const lengths = new Map<string, number>();
     const seen = { hits: 0, evictions: 0 };
     const play = async (rounds: number): Promise<void> => {
@@ -266,7 +266,7 @@ describe('a full cluster without one of its nodes', () => {
         for (const [i, gone] of (await all(deleted.map(del))).entries()) {
           const key = deleted[i] ?? '';
           if (gone === undefined || gone instanceof DcacheError || gone.type !== 'delete') throw new Error('no answer');
-          // What has been found gone is not there to be deleted.
+          // A key that was found missing cannot be deleted.
           if (gone.deleted) expect(lengths.has(key), key).toBe(true);
           lengths.delete(key);
         }

@@ -26,7 +26,7 @@ beforeEach(() => {
   ticks.start();
 });
 
-/** Ticks and upkeeps within so many milliseconds. */
+/** Counts the ticks and maintenance runs within that many milliseconds. */
 async function within(ms: number): Promise<readonly [number, number]> {
   const { ticks: before, upkeeps } = counted;
   await scheduler.advance(ms);

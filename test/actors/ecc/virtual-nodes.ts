@@ -43,15 +43,14 @@ export class VirtualNode {
   /** The reasons for which the node has asked to set its files aside. */
   readonly setAside: string[] = [];
   lease: PublishedGrant = { leaseEndMs: Infinity, leaseMapIndex: 0, exceptGroups: [] };
-  /** How often the lease was looked at: once a tick, and for answers. */
+  /** The number of lease checks: one per tick, and those for replies. */
   looks = 0;
   peers: readonly NodeId[] = [];
   isUp = true;
-  /** By group. */
   readonly replicas: Replica[] = [];
   readonly values: ValueFiles;
   readonly disk: MemoryDisk;
-  /** That it could go on with when it began. */
+  /** The saved state that it could resume from at startup. */
   readonly saved: readonly SavedIncarnation[];
 
   constructor(
@@ -123,7 +122,7 @@ export type Outcome = KvReply | DcacheError | undefined;
 export class VirtualNodes {
   readonly scheduler = new VirtualScheduler();
   persist: Persist = 'stop';
-  /** That a disk takes for each thing. */
+  /** The duration of each disk operation. */
   flushMs = 5;
   readonly diskRules = { ...DISK_RULES, preallocatedBytes: 0 };
   clusterVersion = 1;
@@ -139,7 +138,7 @@ export class VirtualNodes {
 
   private readonly rules: (number: number) => MemoryRules;
 
-  /** @param rules of the memory of node n1, n2, ... */
+  /** @param rules The memory rules of n1, n2, ... */
   constructor(
     count: number,
     rules: (number: number) => MemoryRules = () => NO_CAP,
@@ -183,7 +182,7 @@ export class VirtualNodes {
     for (const node of this.nodes) if (node.isUp) node.side.onEvents(events);
   }
 
-  /** The nodes know each other, and the map at Raft index `index`. */
+  /** Gives the nodes each other's addresses and the map at Raft index `index`. */
   async tellMap(index: number, map: ClusterMap): Promise<void> {
     this.tellAll({ type: 'view', view: this.view() }, { type: 'map', index, map });
     for (const { side, self, isUp } of this.nodes) {
@@ -193,7 +192,7 @@ export class VirtualNodes {
     await this.scheduler.advance(50);
   }
 
-  /** Nothing leaves it any more, nothing arrives. */
+  /** Kills the node: it sends and receives nothing more. */
   kill(number: number): void {
     const dead = this.node(number);
     dead.isUp = false;
@@ -205,7 +204,7 @@ export class VirtualNodes {
     }
   }
 
-  /** A dead node comes back, with nothing. */
+  /** Restarts a dead node without its data. */
   async revive(number: number, index: number, map: ClusterMap): Promise<void> {
     const node = new VirtualNode(this, number, this.rules(number), 2);
     this.nodes[number - 1] = node;
@@ -214,7 +213,7 @@ export class VirtualNodes {
     for (const { side, self, isUp } of this.nodes) if (isUp && self !== node.self) side.onIncoming(node.self);
   }
 
-  /** The power of a node is cut, and its next life reads these files; by default its own. */
+  /** Cuts the power of a node. Its next incarnation reads these files, by default its own. */
   restart(number: number, values = new ValueFiles(this.node(number).values)): VirtualNode {
     const { incarnation } = this.node(number).self;
     this.kill(number);
@@ -235,8 +234,8 @@ export class VirtualNodes {
   }
 
   /**
-   * All of them at once, at the living nodes in turn; for at most `ms`, after which those without an answer have no outcome.
-   * @param onStep called every ten milliseconds.
+   * Sends all requests at once, round-robin to the live nodes. Requests that are unanswered after `ms` have no outcome.
+   * @param onStep Called every ten milliseconds.
    */
   async executeAll(requests: readonly KvRequest[], ms: number, onStep: () => void): Promise<Outcome[]> {
     const outcomes: Outcome[] = requests.map(() => undefined);

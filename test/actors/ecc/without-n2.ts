@@ -13,10 +13,10 @@ export const WITHOUT_N2: ClusterMap = applyAll(
 );
 /** The data holder of this partition is n2, the parity holder of its group n1. */
 const [GROUP, POSITION] = [1, 0];
-/** Who stands in. */
+/** The acting primary. */
 export const ACTING = 1;
 
-/** Keys of that partition: those of `prefix-0`, `prefix-1`, ... that are. */
+/** Returns those of `prefix-0`, `prefix-1`, ... that belong to that partition. */
 export function* keysOfTheDead(prefix: string): Generator<string, never> {
   for (let i = 0; ; i++) {
     const key = `${prefix}-${i}`;
@@ -30,14 +30,14 @@ export function keysOf(prefix: string, count: number): string[] {
   return Array.from({ length: count }, () => keys.next().value);
 }
 
-/** It is dead, and the others know. */
+/** Kills n2 and updates the map on the other nodes. */
 export async function loseN2(cluster: VirtualNodes): Promise<void> {
   cluster.kill(2);
   await cluster.tellMap(6, WITHOUT_N2);
   await cluster.scheduler.advance(100);
 }
 
-/** What a node has of the group of that partition. */
+/** Returns a node's replica of that partition's group. */
 export function replicaOf(cluster: VirtualNodes, node: number): Replica | undefined {
   return cluster.node(node).replicas[GROUP];
 }
@@ -49,7 +49,7 @@ export function tableOf(cluster: VirtualNodes, node: number): SegmentTable {
   return table;
 }
 
-/** As the cache of rebuilt segments does when it is full: the stand-in has no bytes any more of what it has folded. */
+/** Drops all folded segments at the acting primary, as a full cache of rebuilt segments does. */
 export function dropFolded(cluster: VirtualNodes): void {
   const parity = replicaOf(cluster, ACTING)?.parity;
   const table = tableOf(cluster, ACTING);

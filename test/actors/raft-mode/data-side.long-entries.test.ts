@@ -63,7 +63,7 @@ let side: DataSide;
 let submitted: ControlRequests[];
 let log: Entry[];
 let snapshotIndex: number | undefined;
-/** Turns of the entry, which come when the test says so. */
+/** The steps of the entry, which the test runs. */
 let turns: (() => void)[];
 
 beforeEach(async () => {
@@ -104,7 +104,7 @@ beforeEach(async () => {
   await commit();
 });
 
-/** Its reply, undefined while there is none. */
+/** The reply, or undefined while it is pending. */
 function ask(request: KvRequest): () => KvReply | undefined {
   let answer: KvReply | undefined;
   router.ask(request, 5_000, false, { onReply: (reply) => (answer = reply), onFailure: () => undefined });
@@ -126,7 +126,7 @@ async function drain(): Promise<() => KvReply | undefined> {
   return reply;
 }
 
-/** Commits all that is proposed, and answers the questions of reads. */
+/** Commits all proposals, and answers the read-index requests. */
 async function commit(): Promise<void> {
   await scheduler.settle();
   const events: ControlEvent[] = [];

@@ -56,7 +56,7 @@ class Fixture {
     return reply.type === 'get' && reply.value !== null ? new TextDecoder().decode(reply.value) : undefined;
   }
 
-  /** A snapshot of the state now, as the control side would be told of it. */
+  /** Takes a snapshot, in the form that the control side receives. */
   async cut(): Promise<WrittenSnapshot> {
     this.side.onEvents([{ type: 'snapshot-due' }]);
     await waitFor('the snapshot is written', () => this.written.length > 0);

@@ -33,7 +33,7 @@ const members = [1, 2, 3].map((raftId) => ({
   admittedIncarnation: 0,
 }));
 
-/** As node 1 of three sees the cluster. */
+/** Builds the view of node 1 of three. */
 const ledBy = (leader: number): ClusterView => ({
   nodeId: 'n1' as NodeId,
   raftId: 1,
@@ -54,7 +54,7 @@ const ledBy = (leader: number): ClusterView => ({
 
 class Fixture {
   readonly scheduler = new VirtualScheduler();
-  /** What the control side was sent, and has not taken yet. */
+  /** The messages to the control side that the test has not consumed yet. */
   readonly submitted: { readonly requests: ControlRequests; readonly take: () => void }[] = [];
   readonly forwardedTo: string[] = [];
   readonly router = new Router({
@@ -74,7 +74,7 @@ class Fixture {
     submit: (requests, onTaken) => this.submitted.push({ requests, take: onTaken }),
   });
 
-  /** A write in a turn of its own. Gives what became of it, once something has. */
+  /** Sends a write in its own event-loop iteration, and tracks its outcome. */
   async set(timeoutMs = 1000): Promise<{ outcome: KvReply | DcacheError | undefined }> {
     const write: { outcome: KvReply | DcacheError | undefined } = { outcome: undefined };
     this.router.ask(SET, timeoutMs, false, {

@@ -68,7 +68,7 @@ let forwarded: Forwarded[];
 let wallMs: number;
 let applied: number;
 let memoryRules: MemoryRules;
-/** Knows no dictionary unless a test gives it one. */
+/** It has no dictionary unless a test adds one. */
 let packer: ValuePacker;
 
 beforeEach(() => {
@@ -112,7 +112,7 @@ beforeEach(() => {
   });
 });
 
-/** What became of a request: its reply or error, undefined while it is open. */
+/** The reply or error of a request, or undefined while it is pending. */
 interface Tracked {
   outcome: KvReply | DcacheError | undefined;
 }
@@ -128,14 +128,14 @@ function execute(request: KvRequest, { timeoutMs = 5_000, forwardedHere = false 
 
 const messageOf = ({ outcome }: Tracked): string => (outcome instanceof DcacheError ? outcome.message : '');
 
-/** Lets the turn end and takes what the control side was handed in it. */
+/** Ends the event-loop iteration, and returns the messages to the control side. */
 async function turn(): Promise<Pick<ControlRequests, 'proposals' | 'reads'>> {
   await scheduler.settle();
   const all = submitted.splice(0);
   return { proposals: all.flatMap(({ proposals }) => proposals), reads: all.flatMap(({ reads }) => reads) };
 }
 
-/** The control side appends a proposal in `term`, and later an entry of `appliedTerm` is applied at its place. */
+/** Appends a proposal in `term`, and then applies an entry of `appliedTerm` at its index. */
 async function commit(
   { ticket, data }: ControlRequests['proposals'][number],
   term = 1,
@@ -287,7 +287,7 @@ describe('a leader', () => {
     const [write] = (await turn()).proposals;
     await scheduler.advance(600);
     expect((await turn()).proposals).toHaveLength(1);
-    // What stood in the log before is applied, and this is not.
+    // The earlier log entries are applied, but this one is not.
     if (write !== undefined) await commit(write);
     await scheduler.advance(200);
     expect((await turn()).proposals).toEqual([]);
@@ -316,7 +316,7 @@ describe('a leader', () => {
     await scheduler.advance(200);
     const proposals = (await turn()).proposals;
     expect(proposals.map(({ data }) => decodeWriteBatch(data))).toEqual([
-      // The log time keeps its pace until the first upkeep, although the wall clock of this test stands still.
+      // The log time keeps its pace until the first maintenance, although the wall clock of this test stands still.
       { ...headerAt(wallMs + 50), memoryRules, writes: [] },
     ]);
     for (const proposal of proposals) await commit(proposal);

@@ -11,7 +11,7 @@ beforeEach(() => {
   path = new ReadPath((read) => answered.push(read));
 });
 
-/** Asks for `reads` together; the ticket of the question. */
+/** Submits `reads` together, and returns the ticket of their read-index request. */
 function ask(nowMs: number, ...reads: PendingRead[]): number {
   for (const read of reads) path.add(read);
   return path.takeQuestion(nowMs) ?? 0;

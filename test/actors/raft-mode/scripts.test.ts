@@ -81,7 +81,7 @@ beforeEach(() => {
   router.onEvent({ type: 'committed', entries: [firstEntryOf(1, ++applied)] });
 });
 
-/** Its outcome, undefined while it is open. */
+/** The outcome, or undefined while it is pending. */
 function execute(request: KvRequest): () => string | undefined {
   let outcome: KvReply | DcacheError | undefined;
   const caller = {
@@ -99,7 +99,7 @@ function execute(request: KvRequest): () => string | undefined {
   };
 }
 
-/** Lets the turn end and takes what is to go into the log. */
+/** Ends the event-loop iteration, and returns the proposals. */
 async function turn(): Promise<Proposals> {
   await scheduler.settle();
   return submitted.splice(0).flatMap(({ proposals }) => proposals);
@@ -154,7 +154,7 @@ describe('a script', () => {
     const others = [execute(increment()), execute(increment())];
     const overtaking = await turn();
     await commit(tooEarly);
-    // Its key is written to by what is under way: it waits for that, and so do later writes.
+    // A write to its key is in flight, so the script waits, and so do later writes.
     const later = execute(increment());
     expect(await turn()).toEqual([]);
     await commit(overtaking);

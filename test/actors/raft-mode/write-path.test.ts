@@ -30,7 +30,7 @@ beforeEach(() => {
   path = new WritePath();
 });
 
-/** Hands in writes and takes the one proposal that they make. */
+/** Submits writes, and returns their single proposal. */
 function propose(...tracked: Tracked[]): number {
   for (const { write } of tracked) path.add(write);
   const [proposal, ...others] = path.takeProposals(() => headerAt(1_000));
@@ -172,7 +172,7 @@ describe('a large value', () => {
         return { ticket, text: texts.join(', ') };
       });
 
-  /** Each is applied where it was proposed, and the store takes it. */
+  /** Applies each write at its proposed index, successfully. */
   const applyAll = (proposals: readonly { readonly ticket: number }[]): void => {
     for (const { ticket } of proposals) {
       const index = nextIndex++;

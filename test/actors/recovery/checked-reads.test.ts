@@ -15,7 +15,7 @@ const KEYS = Array.from({ length: 300 }, (_, i) => `key-${i}`);
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const text = (value: unknown): string => Buffer.from(value as Uint8Array).toString();
-/** One of them takes fragments. */
+/** One of the values is fragmented. */
 const valueOf = (key: string): string => `value of ${key} `.repeat(key === `key-${LARGE}` ? 30_000 : 50);
 const get = (key: string): KvRequest => ({ type: 'get', key: bytes(key) });
 const set = (key: string, value: string): KvRequest => {
@@ -47,7 +47,9 @@ const PARTS: readonly (readonly [string, Part])[] = [
   ['kinds', (_, offset) => offset],
 ];
 
-/** A bit in every live record of sealed segments that node `number` leads and has. Returns in how many. */
+/**
+ * Flips a bit in every live record of the resident sealed segments that node `number` leads, and returns their count.
+ */
 function flip(number: number, part: Part): number {
   const record = new RecordView();
   let flipped = 0;

@@ -27,7 +27,7 @@ import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 const SEGMENTS = 6;
 const codec = new ErasureCodec(erasureCode(2, 2), loopKernel);
-/** Of group 0: n1 and n2 hold data, n3 is this node, n4 holds the other parity shards. n1 is gone. */
+/** In group 0, n1 and n2 hold data, n3 is this node, and n4 holds the other parity shards. n1 is down. */
 const DATA_HOLDER = life(2);
 const PARITY_HOLDER = life(4);
 
@@ -42,7 +42,7 @@ let parities: readonly ParityShards[];
 let lost: Map<number, Uint8Array>;
 let reads: DegradedReads;
 let jobs: number;
-/** So many jobs fail, as they do when their codec thread dies. */
+/** This many jobs fail, as they do when their codec thread dies. */
 let deaths: number;
 let questions: ShardFetcher;
 let suspects: (readonly string[])[];
@@ -140,7 +140,7 @@ function newReads(cacheBytes?: number): DegradedReads {
   });
 }
 
-/** What the holder n2, n3 or n4 has of a stripe. */
+/** Returns the shard of a stripe at n2, n3 or n4. */
 function shardsOf(node: number, stripe: number): Shards {
   if (node === 2) {
     const segment = storeOf(1).partition.table.maybe(stripe);
@@ -154,7 +154,7 @@ function shardsOf(node: number, stripe: number): Shards {
   return { data: [], parity: { index: node - 3, contributions: parity.contributions(stripe), bytes: bytes.slice() } };
 }
 
-/** Answers what was asked so far of n2 or n4; `change` may tamper with it. */
+/** Answers the pending requests to n2 or n4. `change` may corrupt the reply. */
 async function answer(node: 2 | 4, change: (shards: Shards) => Shards = (shards) => shards): Promise<void> {
   for (const { to, request } of [...asked]) {
     if (to !== `n${node}`) continue;
@@ -380,7 +380,7 @@ test('rebuilds reuse their buffers, whatever their outcome', async () => {
   }));
   await answer(4);
   const { idleBytes } = buffers;
-  // For each: the shards of this node and of two others, two wrong results, the right one.
+  // Each rebuild uses the shards of this node and two others, and computes two wrong results and the right one.
   expect(idleBytes).toBe(4 * 6 * 4096);
   deaths = 1;
   const tracked = [rebuild(5), rebuild(6)];

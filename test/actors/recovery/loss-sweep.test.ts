@@ -27,7 +27,7 @@ function keysAt(position: number, count: number): string[] {
   return keys;
 }
 
-/** The loss of group 0 is declared; the others begin empty, so that nothing but group 0 is looked at. */
+/** Declares the loss of group 0. The other groups restart empty, so that only group 0 is examined. */
 function lossOf(dead: readonly number[], survivors: readonly number[]): ClusterMap {
   const lost = applyAll(MAP, [
     { type: 'accept-loss', group: 0, epoch: 1, survivors: survivors.map((number) => life(number)), beginners: [] },
@@ -46,7 +46,10 @@ interface Written {
   readonly key: string;
 }
 
-/** Three nodes lose what they hold and come back with nothing; the loss is declared. @returns which keys are left, by position */
+/**
+ * Restarts three nodes without their data, and declares the loss.
+ * @returns The remaining keys by position.
+ */
 async function lose(cluster: VirtualNodes, dead: readonly number[], counts: readonly number[]): Promise<Written[]> {
   const survivors = [1, 2, 3, 4, 5].filter((number) => !dead.includes(number));
   await cluster.tellMap(5, MAP);
@@ -79,7 +82,8 @@ const countAt = (left: readonly Written[], at: number): number => left.filter(({
 test('with one data and one parity holder left, stripes with one unknown are kept, the others given up', async () => {
   const left = await lose(new VirtualNodes(5), [1, 3, 4], [120, 60, 40]);
   expect(countAt(left, 1)).toBe(60);
-  // Stripes 0.. hold segments of both lost positions; behind the end of the shorter one there is one unknown.
+  // The first stripes hold segments of both lost positions. Beyond the end of the shorter position there is only one
+  // unknown.
   expect(countAt(left, 0)).toBeGreaterThan(60);
   expect(countAt(left, 0)).toBeLessThan(120);
   expect(countAt(left, 2)).toBeLessThan(20);
@@ -106,7 +110,7 @@ test('if another survivor dies during the sweep, only what remains decodable is 
   await cluster.scheduler.advance(1_500);
   cluster.kill(4);
   const second = applyAll(first, [{ type: 'accept-loss', group: 0, epoch: 2, survivors: [life(5)], beginners: [] }]);
-  // n4 keeps its part in the other groups, which are empty.
+  // n4 keeps its positions in the other groups, which are empty.
   await cluster.revive(4, 7, second);
   await cluster.scheduler.advance(8_000);
   let left = 0;
@@ -117,7 +121,7 @@ test('if another survivor dies during the sweep, only what remains decodable is 
     expect(Buffer.from(reply.value as Uint8Array).toString()).toBe(valueOf(key));
     left++;
   }
-  // The open segments of all three, and the stripes of the longest behind the ends of the others.
+  // This counts the open segments of all three, and the stripes of the longest beyond the ends of the others.
   expect(left).toBeGreaterThan(40);
   expect(left).toBeLessThan(120);
   for (const key of keys) expect(await cluster.execute(5, set(key, 'new'), 20)).toMatchObject({ applied: true });

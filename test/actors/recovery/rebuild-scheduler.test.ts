@@ -6,7 +6,7 @@ const NODES = 5;
 
 let hasSpace: boolean;
 let turns: RebuildScheduler;
-/** Those that have begun, in that order. */
+/** The rebuilds that have started, in order. */
 let begun: string[];
 let ends: Map<string, (error?: Error) => void>;
 

@@ -30,13 +30,13 @@ const set = (i: number): KvRequest => {
   };
 };
 
-/** A sealed segment or parity shard, as its holder has it. */
+/** A sealed segment or parity shard at its holder. */
 interface Shard {
   readonly node: number;
   readonly group: number;
   readonly stripe: number;
   readonly kind: 'data' | 'parity';
-  /** In the memory of the node; undefined while it has none. */
+  /** Returns the shard in the node's memory, or undefined if it has none. */
   readonly bytes: () => Uint8Array | undefined;
 }
 
@@ -72,7 +72,7 @@ function shards(): Shard[] {
   return found;
 }
 
-/** Returns what says whether the shard is as it was. */
+/** Returns a function that checks whether the shard has its original bytes. */
 function flip(shard: Shard | undefined, bit: number): () => boolean {
   const memory = shard?.bytes();
   if (memory === undefined) throw new Error('the shard is there');
@@ -161,7 +161,7 @@ describe('a scrub', () => {
     const data = all.find(({ kind, node }) => kind === 'data' && node === 1);
     flip(data, 4_000);
     const removed = [2, 3, 4].filter((node) => MAP.groups[data?.group ?? 0]?.holders.includes(life(node).nodeId));
-    // More than m: the other nodes of the stripe are silent for a while.
+    // More than m are unavailable: the other nodes of the stripe are silent for a while.
     for (const node of removed) cluster.node(node).isUp = false;
     expect(await scrub(1)).toMatchObject({ mended: 0, unmended: 1 });
     expect(data?.bytes()?.length).toBe(0);

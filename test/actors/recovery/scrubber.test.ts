@@ -13,7 +13,7 @@ beforeEach(() => {
   scheduler = new VirtualScheduler();
 });
 
-/** @param looks by stripe: what comes of it each time; the last one stays. */
+/** @param looks The results of successive checks, by stripe. The last one repeats. */
 async function scrub(looks: readonly (readonly (readonly Finding[])[])[]): Promise<ScrubProgress | undefined> {
   const seen = looks.map(() => 0);
   const group = {

@@ -8,7 +8,10 @@ beforeEach(() => {
   gathering = new FlushPolicy((task) => later.push(task));
 });
 
-/** What happens in a turn with so many reads: r for each, s for what it sends, and a bar where the sockets are through. */
+/**
+ * Traces an event-loop iteration with that many reads: r for a read, s for a send, and a bar for the end of the poll
+ * phase.
+ */
 function turn(reads: number): string {
   let seen = '';
   const take = (): void => {

@@ -14,7 +14,7 @@ test('all that is added is done, in order, in short slices with a rest after eac
   }
   await scheduler.advance(1_000);
   expect(done.map(({ piece }) => piece)).toEqual(Array.from({ length: 30 }, (_, i) => i));
-  // Others have two thirds of the thread, and wait for a few milliseconds.
+  // Other work gets two thirds of the thread, and waits for a few milliseconds.
   expect(done.at(-1)?.atMs).toBeGreaterThanOrEqual(3 * 25);
   const together = done.map(({ atMs }) => done.filter((other) => other.atMs >= atMs && other.atMs < atMs + 5).length);
   expect(Math.max(...together)).toBeLessThanOrEqual(5);

@@ -10,7 +10,7 @@ test('ports are free, and no two are the same', async () => {
   expect(await Promise.all(ports.map(isFree))).not.toContain(false);
 });
 
-// Elsewhere there are no abstract sockets, and ports are only unlikely to meet.
+// Other systems have no abstract sockets, so port collisions are only unlikely there.
 test('a port is claimed: another process cannot claim it as well', NEEDS_LINUX, async () => {
   const [port = 0] = await freePorts(1);
   const program = `require('node:net').createServer().once('error', (error) => console.log(error.code)).listen('\\0dcache-port-${port}', () => process.exit())`;

@@ -51,7 +51,7 @@ let proxies: LinkProxies;
 let one: End;
 let two: End;
 
-// Skipped elsewhere: a proxy reads in /proc whose a connection is, and Linux alone has all of 127.0.0.0/8.
+// The proxy finds a connection's owner in /proc, and only Linux has all of 127.0.0.0/8 on loopback.
 describe('a link', NEEDS_LINUX, () => {
   beforeEach(async () => {
     const [clientPort = 0, controlPort = 0, dataPort = 0] = await freePorts(3);

@@ -4,7 +4,7 @@ import { presentRatio } from '../../../src/bench/report/ratios.js';
 import type { LapResult } from '../redis/lap.js';
 import { describeLoad, type Row } from './rounds.js';
 
-/** Of one core. From here on it is the generator that is measured. */
+/** Above this share of one core, the generator is the bottleneck. */
 const BUSY = 0.9;
 
 const perSecond = ({ answered, seconds }: LapResult): number => answered / seconds;
@@ -41,7 +41,7 @@ export function resultTable(rows: readonly Row[]): string {
   return markdown(head, body);
 }
 
-/** One line for each row with failed requests, and for each that the generator has held up. */
+/** Returns a line for each row with failed requests, and for each that the generator limited. */
 export function remarks(rows: readonly Row[]): string[] {
   return rows.flatMap((row) => {
     const name = `${row.target.name}, ${describeLoad(row.load)}`;
@@ -54,7 +54,7 @@ export function remarks(rows: readonly Row[]): string[] {
   });
 }
 
-/** Of requests a second; "overlap" when the rounds do not tell the two apart. */
+/** Formats the ratio of the request rates, or "overlap" if the rounds do not separate them. */
 function ratioToLast(row: Row, rows: readonly Row[]): string {
   const other = rows.findLast(({ load }) => load === row.load);
   if (other === undefined || other === row) return '';

@@ -9,14 +9,17 @@ import { median } from '../../../src/bench/measure/statistics.js';
 
 export interface CostRow {
   readonly valueBytes: number;
-  /** Microseconds a value. */
+  /** Microseconds per value. */
   readonly set: number;
   readonly get: number;
 }
 
 const VALUES_PER_ROUND = 20_000;
 
-/** @param values of about one length; half of them make the dictionary, the other half is packed with it */
+/**
+ * @param values Values of about equal length. Half of them train the dictionary, and the other half is compressed with
+ * it.
+ */
 export function measureCost(values: readonly Uint8Array[], rounds: number): CostRow {
   const packer = new ValuePacker();
   const [known, others] = [0, 1].map((half) => values.filter((_, i) => i % 2 === half));
@@ -40,7 +43,7 @@ export function measureCost(values: readonly Uint8Array[], rounds: number): Cost
   return {
     valueBytes: pairs.reduce((sum, { value }) => sum + value.length, 0) / pairs.length,
     set: microseconds(({ value }) => packer.pack(value, LIMITS.maxPackedBytes)),
-    // Whoever reads a value that is stored as it is gets a copy, too.
+    // Reading an uncompressed value makes a copy too.
     get:
       microseconds(({ packed }) => packer.unpack(packed, 0, packed.length)) -
       microseconds(({ value }) => value.slice()),

@@ -12,7 +12,7 @@ const SYLLABLES = 'ka ri to men sol var del ing hus per lo fin gra mo ste ba nu 
 const NAMES = 'Anna Lukas Marie Sofia Mateusz Chloé Noah Ahmed Ivan Ольга Priya João 李娜 Aisha Kofi Jürgen'.split(' ');
 const TONGUES = ['de-DE', 'en-US', 'fr-FR', 'es-ES', 'pl-PL', 'ja-JP'];
 
-/** One value after the other. */
+/** Returns the next value at each call. */
 export class MadeValues {
   private readonly prng: Prng;
   private made = 0;
@@ -111,7 +111,7 @@ export class MadeValues {
     return new Date(1.79e12 + this.prng.below(2 ** 31)).toISOString();
   }
 
-  /** That nobody else has. */
+  /** Returns a unique token. */
   private token(length: number): string {
     return createHash('sha256')
       .update(`${this.made} ${this.prng.below(2 ** 31)}`)

@@ -9,7 +9,7 @@ import { ProcessCluster } from '../../support/process-cluster.js';
 import { eccShape, RS_3_2 } from '../ecc/shapes.js';
 
 export interface MemoryPlan {
-  /** Of values, as they are. */
+  /** The uncompressed size of the values. */
   readonly fromBytes: number;
   readonly toBytes: number;
 }
@@ -17,10 +17,10 @@ export interface MemoryPlan {
 export interface MemoryRow {
   readonly family: string;
   readonly valueBytes: number;
-  /** Growth for each byte of the values: of all nodes by their own account, and of their processes. */
+  /** The growth per byte of values: by the nodes' own accounting, and in resident memory. */
   readonly cluster: number;
   readonly clusterResident: number;
-  /** Of Redis with as many copies as it takes to lose two of them. */
+  /** The growth of Redis with enough copies to tolerate two failures. */
   readonly redis: number;
   readonly redisResident: number;
 }
@@ -39,7 +39,7 @@ interface System {
 const BATCH = 100;
 const POLL_MS = 500;
 
-/** @param next one value after the other, the same for both systems when it begins anew */
+/** @param next Starts the sequence of values, which is the same for both systems. */
 export async function measureMemory(
   family: string,
   next: () => () => string,
@@ -61,7 +61,7 @@ export async function measureMemory(
   };
 }
 
-/** For each byte of the values. */
+/** Returns the growth per byte of values. */
 async function growthOf(
   system: System,
   next: () => string,
@@ -96,7 +96,7 @@ async function growthOf(
   }
 }
 
-/** What is held once it does not get less any more. */
+/** Returns the memory in use once it has stopped falling. */
 async function settled(system: System): Promise<Held> {
   let held = await system.held();
   for (;;) {

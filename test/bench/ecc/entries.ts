@@ -5,7 +5,7 @@ import type { DcacheClient } from '../../../src/index.js';
 
 export type { EntrySize };
 
-/** By length. */
+/** The values by length. */
 const values = new Map<number, Values>();
 
 export const keyOf = plainKeyOf;

@@ -7,7 +7,10 @@ export interface GroupsPlan {
   readonly code: Code;
   readonly size: EntrySize;
   readonly entries: number;
-  /** A new cluster has as many groups as suit its caps (cluster/map/map-planner.ts); the first is what the others are compared with. */
+  /**
+   * A new cluster has as many groups as suit its memory limits (cluster/map/map-planner.ts). The first limit is the
+   * baseline.
+   */
   readonly capsMib: readonly number[];
 }
 

@@ -12,7 +12,7 @@ import { eccShape, raftShape, type Code } from './shapes.js';
 
 export interface HandOverPlan {
   readonly code: Code;
-  /** Whole rolling restarts in each mode. */
+  /** The number of complete rolling restarts in each mode. */
   readonly rounds: number;
 }
 
@@ -22,14 +22,14 @@ export type Phase = (typeof PHASES)[number];
 export interface HandOverRow {
   readonly mode: string;
   readonly phase: Phase;
-  /** Of so many times. */
+  /** The number of repetitions. */
   readonly times: number;
-  /** Longest time of any lane without an answer, in ms: median and longest of the times. */
+  /** The longest time that any lane waited for a reply, in ms: the median and the maximum over the repetitions. */
   readonly stallMs: number;
   readonly longestMs: number;
-  /** How long it took from the signal to the exit, to being in sync again, or to the end. Median. */
+  /** The median time from the signal until the exit, the resync or the end of the restart. */
   readonly tookMs: number;
-  /** Requests that failed in any of them. */
+  /** The failed requests of all repetitions. */
   readonly failures: readonly string[];
 }
 
@@ -41,9 +41,9 @@ interface Sample {
 
 const SIZE: EntrySize = { keyBytes: 16, valueBytes: 100 };
 const KEYS = 20_000;
-/** So many that the cluster is busy, and not so many that the processors are: that would be measured instead. */
+/** This many lanes keep the cluster busy without saturating the cores, which would distort the result. */
 const LANES = 8;
-/** Seen before anything happens, and after a node has ended. */
+/** The observation time before the event, and after a node has exited. */
 const QUIET_MS = 1_500;
 const RETURN_DEADLINE_MS = 120_000;
 

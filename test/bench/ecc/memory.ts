@@ -12,19 +12,19 @@ import { eccShape, raftShape, type Code } from './shapes.js';
 export interface MemoryPlan {
   readonly codes: readonly Code[];
   readonly sizes: readonly EntrySize[];
-  /** Ascending: one cluster is filled up from one to the next. */
+  /** The counts ascend, because one cluster is filled from each to the next. */
   readonly counts: readonly number[];
 }
 
 export interface MemoryRow extends Code, EntrySize {
   readonly entries: number;
-  /** Bytes an entry, of all nodes together. */
+  /** Bytes per entry, over all nodes. */
   readonly floor: number;
   readonly ecc: number;
   readonly raft: number;
   readonly eccToFloor: number;
   readonly eccToRaft: number;
-  /** The parts of `ecc`, bytes an entry. */
+  /** The breakdown of `ecc`, in bytes per entry. */
   readonly eccBytesFor: Readonly<Record<string, number>>;
   /** Resident memory of all processes, in bytes, code and heap of Node included. */
   readonly eccResidentBytes: number;
@@ -32,14 +32,14 @@ export interface MemoryRow extends Code, EntrySize {
 }
 
 export interface Held {
-  /** Of the map; 0 in raft mode. */
+  /** The number of groups, or 0 in raft mode. */
   readonly groups: number;
   readonly bytes: number;
   readonly bytesFor: Readonly<Record<string, number>>;
   readonly residentBytes: number;
 }
 
-/** Bytes that only wait to be applied everywhere are not what a cluster holds for its entries. */
+/** Log entries that wait to be applied are transient, and do not count. */
 const SETTLED_POLLS = 3;
 const POLL_MS = 400;
 const SETTLE_DEADLINE_MS = 60_000;
@@ -78,7 +78,7 @@ function rowOf(code: Code, size: EntrySize, entries: number, ecc: Held, raft: He
   };
 }
 
-/** Of a cluster that is filled up from each of `counts` to the next. */
+/** Measures a cluster at each of `counts` while it is filled. */
 export async function heldBy(
   shape: ClusterShape,
   size: EntrySize,
@@ -108,7 +108,7 @@ export async function heldBy(
   return held;
 }
 
-/** What is held once it stays the same. */
+/** Returns the memory in use once it is stable. */
 async function settled(cluster: ProcessCluster, client: DcacheClient<Buffer>, entries: number): Promise<Held> {
   let last = -1;
   let same = 0;

@@ -23,12 +23,12 @@ export interface StallPlan {
 
 export interface StallRow {
   readonly victim: Victim;
-  /** Longest time without an answered set, and without an answered get, in ms: median and longest of the rounds. */
+  /** The longest time without a reply to a set and to a get, in ms: the median and the maximum over the rounds. */
   readonly setMs: number;
   readonly longestSetMs: number;
   readonly getMs: number;
   readonly longestGetMs: number;
-  /** The same of both in the seconds before, when nobody had died: what the machine does by itself. */
+  /** The same figures for the seconds before the kill, which show the machine's own noise. */
   readonly quietMs: number;
 }
 
@@ -40,7 +40,7 @@ interface Sample {
 
 const SIZE: EntrySize = { keyBytes: 16, valueBytes: 100 };
 const BUSY_KEYS = 20_000;
-/** Behind the busy ones; the measured keys are among them. */
+/** The number of keys after those of the background load. The measured keys are among them. */
 const QUIET_KEYS = 500;
 const BUSY_LANES = 16;
 const BEFORE_MS = 2_000;
@@ -113,7 +113,7 @@ interface Choice {
   readonly read: Buffer;
 }
 
-/** A node to kill, and two keys of one partition for which it is that. */
+/** Chooses a node to kill, and two keys of one partition in which it has that role. */
 async function choose(cluster: ProcessCluster, victim: Victim): Promise<Choice> {
   const report = await cluster.until('the cluster is whole', async () => {
     const seen = await cluster.status('n1');

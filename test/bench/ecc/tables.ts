@@ -8,10 +8,10 @@ import type { StallRow } from './stall.js';
 
 const MIB = 1024 * 1024;
 
-/** Of raft mode with as many nodes, at every size. */
+/** The target ratio to raft mode on as many nodes, at every size. */
 const MAX_OF_RAFT = 0.6;
 
-/** Largest ratio to the floor that the design allows for values of a size; it says nothing about smaller ones. */
+/** The largest ratio to the lower bound that the design allows for a value size. Smaller values have no target. */
 function mostOfFloor(valueBytes: number): number | undefined {
   if (valueBytes >= 1024) return 1.15;
   return valueBytes >= 100 ? 1.6 : undefined;
@@ -50,7 +50,7 @@ export function partsTable(rows: readonly MemoryRow[]): string {
   return `What ecc mode holds them for\n\n${table}`;
 }
 
-/** Of as much as with one group a node. */
+/** The target ratio to a cluster with one group per node. */
 const MAX_FOR_GROUPS = 1.05;
 
 export function groupsTable(rows: readonly GroupsRow[]): string {

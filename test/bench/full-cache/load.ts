@@ -5,7 +5,7 @@ import { Prng } from '../../../src/base/prng.js';
 const AT_ONCE = 8;
 const MAX_STRING_BYTES = 1_500;
 const LARGE_BYTES = [50_000, 200_000, 1_000_000] as const;
-/** Hashes are as many as this part of all keys, and have up to so many fields. */
+/** The number of hashes as a share of all keys, and their maximum number of fields. */
 const HASHES_SHARE = 1 / 20;
 const FIELDS = 50;
 const COUNT_SCRIPT = `local n = redis.call('incr', KEYS[1]); redis.call('pexpire', KEYS[1], ARGV[1]); return n`;

@@ -2,16 +2,16 @@
 import { residentBytesOf } from '../../../src/bench/measure/proc.js';
 
 export interface NodeSample {
-  /** Live in the partitions that it leads; in raft mode, in the store. */
+  /** The live bytes of the partitions that it leads, or of the whole store in raft mode. */
   readonly ledBytes: number;
-  /** Of its own memory, without files, more than the cap. */
+  /** Its anonymous memory above the limit. */
   readonly besideBytes: number;
-  /** Of JavaScript's heap in the main thread, and of buffers beside it. */
+  /** The JavaScript heap of the main thread, and its external buffers. */
   readonly heapBytes: number;
   readonly externalBytes: number;
 }
 
-/** @param http address of its metrics */
+/** @param http The address of its metrics. */
 export async function sampleNode(http: string, pid: number, capBytes: number): Promise<NodeSample> {
   const response = await fetch(`http://${http}/metrics`);
   const text = await response.text();

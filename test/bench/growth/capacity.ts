@@ -28,7 +28,7 @@ export interface Taken {
   readonly report: ClusterReport;
 }
 
-/** Before and after it has grown. */
+/** The capacity before and after growing. */
 export async function measureCapacity(
   { shape, capMib, added }: CapacityPlan,
   print: (line: string) => void,
@@ -63,13 +63,13 @@ export async function measureCapacity(
 }
 
 interface Entries {
-  /** Number of the next one. */
+  /** The number of the next key. */
   next: number;
-  /** That were acknowledged. */
+  /** The acknowledged bytes. */
   taken: number;
 }
 
-/** Resolves when one has been refused, and those under way are over. */
+/** Resolves when a write has been refused and those in flight have finished. */
 async function setUntilRefused(client: DcacheClient<Buffer>, entries: Entries): Promise<void> {
   const values = new Values(SIZE.valueBytes);
   let isFull = false;

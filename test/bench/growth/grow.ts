@@ -6,23 +6,23 @@ import { isFullyRedundant } from '../../../src/cluster/redundancy.js';
 import type { ClusterReport } from '../../../src/reports/cluster-report.js';
 import type { ProcessCluster } from '../../support/process-cluster.js';
 
-/** One node is asked for the map, which costs it a millisecond. */
+/** One node is polled for the map, which costs it a millisecond. */
 const CHECK_INTERVAL_MS = 250;
 const ASK_TIMEOUT_MS = 5_000;
-/** So long nothing moves before places are taken to rest. */
+/** Rebalancing counts as finished when nothing has moved for this long. */
 const REST_MS = 5_000;
 const DEADLINE_MS = 900_000;
 
 export interface Growth {
-  /** Places that have changed hands. */
+  /** The number of positions that have moved. */
   readonly moves: number;
-  /** From when the new nodes listened until the last place had moved. */
+  /** The time from the start of the new nodes until the last position moved. */
   readonly movingSeconds: number;
-  /** When places were at rest. */
+  /** The time at which rebalancing finished. */
   readonly report: ClusterReport;
 }
 
-/** @param onStarted the new nodes listen now */
+/** @param onStarted Called when the new nodes listen. */
 export async function growBy(cluster: ProcessCluster, count: number, onStarted: () => void): Promise<Growth> {
   const asked = cluster.planOf('n1').client;
   const planned = cluster.plans.size;
@@ -51,7 +51,7 @@ async function untilAtRest(cluster: ProcessCluster, added: readonly string[], be
       last = map;
       if (nowMs - changedAtMs < REST_MS || !added.every((id) => shardCountsOf(map, id).total > 0)) return undefined;
       const report = await cluster.status('n1');
-      // A large place takes longer than that to copy, and changes nothing in the map meanwhile.
+      // A large position takes longer than that to copy, and the map does not change meanwhile.
       if (report === undefined || !isFullyRedundant(report) || isCopying(report)) return undefined;
       return { moves, movingSeconds: (movedAtMs - startedAtMs) / 1000, report };
     },

@@ -17,9 +17,9 @@ export interface PhaseFigures {
   readonly phase: string;
   readonly seconds: number;
   readonly requests: number;
-  /** By code of the error. */
+  /** The failures by error code. */
   readonly failed: Readonly<Record<string, number>>;
-  /** Keys that had been written and were not there. */
+  /** The number of written keys that were missing. */
   readonly missing: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
@@ -71,7 +71,7 @@ export class SteadyLoad {
   private readonly over = new AbortController();
   private running: Promise<void> = Promise.resolve();
 
-  /** All keys of the workload have been written. */
+  /** Requires that all keys of the workload have been written. */
   constructor(connection: DcacheConnection, workload: Workload) {
     this.connection = connection;
     this.keys = new KeySpace(workload.keys);
@@ -79,7 +79,7 @@ export class SteadyLoad {
     this.stream = new RequestStream(workload, this.keys, SEED);
   }
 
-  /** Requests a second that are answered when each of so many clients sends its next one at once. Rejects when one fails. */
+  /** Measures the requests per second of that many closed-loop clients. Rejects if a request fails. */
   async capacity(clients: number, ms: number): Promise<number> {
     const beganAtMs = performance.now();
     let answered = 0;
@@ -90,14 +90,14 @@ export class SteadyLoad {
     return (answered * 1000) / (performance.now() - beganAtMs);
   }
 
-  /** Goes on until `stop`. */
+  /** Sends requests until `stop`. */
   start(perSecond: number, phase: string): void {
     this.enter(phase);
     const span = { endsAtMs: Infinity, signal: this.over.signal };
     this.running = openLoop(perSecond, performance.now(), span, this.sendOne);
   }
 
-  /** What is due from now on belongs to that phase. */
+  /** Assigns the requests that are due from now on to that phase. */
   enter(phase: string): void {
     const next = new Phase(phase);
     const last = this.phases.at(-1);
@@ -105,7 +105,7 @@ export class SteadyLoad {
     this.phases.push(next);
   }
 
-  /** Resolves when the last request is over. */
+  /** Resolves when the last request has finished. */
   async stop(): Promise<readonly PhaseFigures[]> {
     const last = this.phases.at(-1);
     if (last !== undefined) last.endedAtMs = performance.now();
@@ -123,7 +123,7 @@ export class SteadyLoad {
       const { code } = asDcacheError(error);
       phase.failed.set(code, (phase.failed.get(code) ?? 0) + 1);
     }
-    // One that fails has kept its caller waiting as well.
+    // A failed request has also kept its caller waiting.
     phase.latencies.record(performance.now() - dueMs);
   };
 

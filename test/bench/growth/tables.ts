@@ -26,7 +26,7 @@ export function phasesTable(phases: readonly PhaseFigures[]): string {
   );
 }
 
-/** With how far the fullest node is above the mean, by each measure. */
+/** Also shows how far the fullest node is above the mean, by each measure. */
 export function nodesTable({ nodes, map }: ClusterReport): string {
   const inOrder = nodes.toSorted((a, b) => a.nodeId.localeCompare(b.nodeId, 'en', { numeric: true }));
   const rows = inOrder.map(({ nodeId, keys, bytes }) => {

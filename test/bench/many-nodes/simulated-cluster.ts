@@ -20,9 +20,9 @@ import { encodeMap } from '../../../src/cluster/map/map-codec.js';
 import { NodeObserver } from '../../../src/cluster/map/node-observer.js';
 
 const STEP_MS = 10;
-/** From a proposal to the map that has it. */
+/** The delay from a proposal until the map contains it. */
 const COMMIT_MS = 10;
-/** How long a learner of one group takes: there are no data, but for messages. */
+/** The time that a learner of one group takes, which has messages but no data to transfer. */
 const LEARNING_MS = 100;
 
 interface SimulatedNode {
@@ -32,16 +32,16 @@ interface SimulatedNode {
   isUp: boolean;
   sequence: number;
   letGo: readonly GroupEpoch[];
-  /** By group and position: learners of what it leads, and when they are complete. */
+  /** The learners of the partitions that it leads, with their completion times, by group and position. */
   readonly learners: Map<string, readonly { readonly declaration: Declaration; readonly completeAtMs: number }[]>;
 }
 
 export interface Work {
-  /** Processor time of the leader for each virtual second, in ms. */
+  /** The leader's CPU time per virtual second, in ms. */
   readonly busyMs: number;
-  /** Heartbeats a second; each has an answer. */
+  /** Heartbeats per second. Each has a reply. */
   readonly heartbeats: number;
-  /** Commands a second. */
+  /** Commands per second. */
   readonly commands: number;
 }
 
@@ -78,14 +78,14 @@ export class SimulatedCluster {
     return encodeMap(this.map).length;
   }
 
-  /** Groups of which somebody is missing or learns. */
+  /** The number of groups with a missing member or a learner. */
   get unfinished(): number {
     return this.map.groups.filter(
       ({ inSync, holders, joining }) => inSync.length < holders.length || joining.length > 0,
     ).length;
   }
 
-  /** Of the node with most places and of the one with fewest. */
+  /** The largest and the smallest number of positions per node. */
   get places(): readonly [number, number] {
     const held = new Map(this.nodes.map(({ nodeId }) => [nodeId, 0]));
     for (const { holders } of this.map.groups) {
@@ -94,7 +94,7 @@ export class SimulatedCluster {
     return [Math.max(...held.values()), Math.min(...held.values())];
   }
 
-  /** What the leader has to do meanwhile. */
+  /** Advances the clock, and measures the leader's work meanwhile. */
   run(ms: number): Work {
     this.busyMs = this.heartbeats = this.commands = 0;
     for (const endMs = this.nowMs + ms; this.nowMs < endMs; this.nowMs += STEP_MS) this.step();
@@ -106,7 +106,7 @@ export class SimulatedCluster {
     };
   }
 
-  /** How long it takes, in ms; undefined if it is not so within `mostMs`. */
+  /** Returns the time until the condition holds, in ms, or undefined on a timeout. */
   runUntil(isSo: () => boolean, mostMs: number): { readonly tookMs: number | undefined; readonly work: Work } {
     const sinceMs = this.nowMs;
     let [busyMs, heartbeats, commands] = [0, 0, 0];
@@ -122,7 +122,7 @@ export class SimulatedCluster {
     return { tookMs: isSo() ? tookMs : undefined, work };
   }
 
-  /** These nodes die; `start` brings them back with nothing. */
+  /** Kills these nodes. `start` restarts them empty. */
   kill(isOne: (number: number) => boolean): void {
     for (const node of this.nodes.filter((_, i) => isOne(i))) node.isUp = false;
   }
@@ -153,7 +153,7 @@ export class SimulatedCluster {
     const turns = TIMINGS.heartbeatMs / STEP_MS;
     const turn = (this.nowMs / STEP_MS) % turns;
     const senders = this.nodes.filter(({ isUp }, i) => isUp && i % turns === turn);
-    // One timer of the leader a beat, and one look for all commands that were applied together.
+    // The leader runs one timer per heartbeat, and plans once for all commands that were applied together.
     if (due.length > 0) this.timed(() => this.observer.onMap(this.map, this.nowMs, this.index));
     if (due.length > 0 || turn === 0) this.plan();
     for (const node of senders) {
@@ -206,7 +206,7 @@ export class SimulatedCluster {
     }
   }
 
-  /** Who leads a partition knows its learners. */
+  /** The primary of a partition knows its learners. */
   private onGroup(before: Group, group: Group): void {
     const { k } = this.map;
     const leading = (of: Group, position: number): SimulatedNode | undefined => {

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { closedLoop, openLoop } from '../../../src/bench/measure/load.js';
 
-/** A server that answers after 1 ms, but nobody from `stallsAtMs` to `stallsUntilMs`. */
+/** Creates a server that replies after 1 ms, but stalls from `stallsAtMs` to `stallsUntilMs`. */
 function stallingServer(stallsAtMs: number, stallsUntilMs: number): () => Promise<void> {
   return () => {
     const nowMs = performance.now();
@@ -41,7 +41,7 @@ describe('load', () => {
       openLoop(100, performance.now(), { endsAtMs: performance.now() + 1000 }, send),
     );
     expect(latencies).toHaveLength(100);
-    // Those due in the 400 ms before the last 100 ms of the stall.
+    // These were due in the 400 ms before the last 100 ms of the stall.
     expect(latencies.filter((ms) => ms > 100).length).toBeGreaterThanOrEqual(39);
     expect(Math.max(...latencies)).toBeGreaterThanOrEqual(490);
   });

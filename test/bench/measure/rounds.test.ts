@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { measureRounds, type Scenario } from '../../../src/bench/measure/rounds.js';
 
-/** A system that answers at once and needs 2 ms of processor time for each request. */
+/** Creates a system that replies at once and uses 2 ms of CPU time per request. */
 function system(name: string, order: string[]): Scenario {
   let cpuSeconds = 0;
   return {

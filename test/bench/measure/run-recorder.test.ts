@@ -19,7 +19,7 @@ describe('the record of a run', () => {
     recorder.answered('set', 1000, 1020, 0);
     recorder.answered('get', 1050, 1150, 1);
     recorder.failed('set', 1100, 1160, 'OUTCOME_UNKNOWN');
-    recorder.answered('get', 1280, 1320, 0); // after the end: its latency counts, its answer is not of the measured part
+    recorder.answered('get', 1280, 1320, 0); // after the end: its latency counts, but not its reply
     const { total, byOperation, timeline } = recorder.figures();
     expect(timeline.map(({ atMs, answered, failed }) => [atMs, answered, failed])).toEqual([
       [0, 2, 0],

@@ -22,7 +22,7 @@ describe('the output of ss', () => {
       LINE(7, 'a:1', 'b:2', 400, 30),
       LINE(8, 'b:2', 'a:1', 30, 400),
       LINE(7, 'a:9', 'c:4', 50, 1), // to a client, opened since
-      LINE(9, 'x:1', 'y:2', 1000, 1000), // a stranger
+      LINE(9, 'x:1', 'y:2', 1000, 1000), // an unrelated socket
     );
     expect(traffic.get(7)).toEqual({ sentBytes: 350, receivedBytes: 21, sentToNodesBytes: 300 });
     expect(traffic.get(8)).toEqual({ sentBytes: 20, receivedBytes: 300, sentToNodesBytes: 20 });

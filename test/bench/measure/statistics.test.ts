@@ -24,7 +24,7 @@ describe('rounds of two systems', () => {
 
   it('have a ratio when they are apart, and none when they are mixed, or too few', () => {
     expect(ratioOf([10, 11, 12, 13, 14], [20, 22, 24, 26, 28])).toBe(0.5);
-    // Two of 25 pairs the other way: Mann-Whitney's U of 2, which is its bound at 5%.
+    // Two of 25 pairs are reversed, so Mann-Whitney's U is 2, its critical value at 5%.
     expect(ratioOf([10, 11, 12, 13, 23], [20, 22, 24, 26, 28])).toBe(0.5);
     expect(ratioOf([10, 11, 12, 13, 25], [20, 22, 24, 26, 28])).toBeUndefined();
     expect(ratioOf([10, 11, 12, 13], [20, 22, 24, 26])).toBeUndefined();

@@ -16,7 +16,7 @@ const SIZE = { keyBytes: 16, valueBytes: 1024 };
 const WRITERS = 32;
 const UNWATCHED = { signal: new AbortController().signal, onProgress: () => undefined };
 
-/** Entries are overwritten in their order, each once, with the value of the next one. */
+/** Each entry is overwritten once, in order, with the value of the next one. */
 class Trial {
   private readonly cluster: ProcessCluster;
   private readonly client: DcacheClient<Buffer>;
@@ -66,7 +66,7 @@ class Trial {
     return [persist, `${numbers.length}`, `${missing.length}`, oldestMs.toFixed(0), serving];
   }
 
-  /** Of all entries: those that have neither of the values that they may have. */
+  /** Counts the entries that have neither of their permitted values. */
   async countWrong(): Promise<number> {
     const isRight = (n: number, value: Buffer): boolean =>
       value.equals(valueOf(SIZE, n)) || (n < this.written && value.equals(this.laterValueOf(n)));

@@ -12,35 +12,47 @@ import { delaysSince, loopDelays, quantileOf, type LoopDelays } from '../shared/
 
 export type Absence = 'killed' | 'paused 5 s';
 
-/** How a node leaves, and how many lanes of sets go on all the while: none, and the rates say what a refill can do. */
+/**
+ * Defines how a node leaves, and how many lanes send sets meanwhile. Without any, the rates show the maximum speed of a
+ * resync.
+ */
 export interface Scene {
   readonly absence: Absence;
   readonly lanes: number;
 }
 
 export interface ReturnRow extends Scene {
-  /** From the restart, or the end of the pause, until everything is in its place. */
+  /** The time from the restart, or the end of the pause, until the cluster is fully redundant. */
   readonly seconds: number;
-  /** Bytes of segments that the node was sent, and that it had kept. */
+  /** The bytes of segments that the node was sent, and that it had kept. */
   readonly sentBytes: number;
   readonly keptBytes: number;
-  /** Of `seconds`: from the first stream until all segments have been taken in, and from the first stream to the end. */
+  /**
+   * Two parts of `seconds`: from the first stream until all segments have arrived, and from the first stream to the
+   * end.
+   */
   readonly sendingSeconds: number;
   readonly refillSeconds: number;
-  /** MB a second of segments, from the first stream to the last promotion of its groups of that sort; undefined: too little to tell. */
+  /**
+   * The MB/s of segments, from the first stream to the last promotion in that role, or undefined if there was too
+   * little data.
+   */
   readonly dataRate: number | undefined;
   readonly parityRate: number | undefined;
-  /** MB a second of both while segments were sent; undefined: too little to tell. */
+  /** The MB/s of both roles while segments were sent, or undefined if there was too little data. */
   readonly sendingRate: number | undefined;
   /**
-   * Processor time of all nodes from the first stream to the end for a MiB that was sent, without what they take while nothing happens;
-   * undefined with sets, which take most of it.
+   * The CPU time of all nodes per MiB sent, from the first stream to the end, minus their idle CPU time. It is
+   * undefined with sets, which would dominate it.
    */
   readonly cpuMsPerMib: number | undefined;
-  /** Sets answered a second in all of `seconds`, and in `refillSeconds` alone, in parts of those before it left; undefined without any. */
+  /**
+   * The rate of sets during `seconds` and during `refillSeconds`, as a share of the rate before the node left. It is
+   * undefined without sets.
+   */
   readonly setsKept: number | undefined;
   readonly setsKeptRefilling: number | undefined;
-  /** How late timers fire on the main threads of all nodes (p99): before the node leaves, and from the first stream to the end. */
+  /** The p99 event-loop delay of all nodes: before the node leaves, and from the first stream to the end. */
   readonly loopDelayMs: number;
   readonly loopDelayRefillingMs: number;
 }
@@ -48,7 +60,7 @@ export interface ReturnRow extends Scene {
 const POLL_MS = 100;
 const PAUSE_MS = 5_000;
 const BEFORE_MS = 4_000;
-/** Under load before that: nodes that still compile what runs often do half of what they do later. */
+/** The warm-up time under load. Nodes reach only half their throughput until the JIT compiler has finished. */
 const WARM_UP_MS = 15_000;
 const DEADLINE_MS = 600_000;
 const MIB = 1024 * 1024;
@@ -115,9 +127,9 @@ export async function measureReturn(
 
 interface Moment {
   readonly atMs: number;
-  /** Sets by then. */
+  /** The number of sets so far. */
   readonly answered: number;
-  /** Processor time of the nodes by then. */
+  /** The CPU time of the nodes so far. */
   readonly cpuSeconds: number;
 }
 
@@ -126,14 +138,17 @@ function momentOf(cluster: ProcessCluster, { answered }: Load): Moment {
 }
 
 interface Watched extends Pick<ReturnRow, 'dataRate' | 'parityRate'> {
-  /** Undefined: none was seen. */
+  /** It is undefined if no stream was seen. */
   readonly firstStream: Moment | undefined;
   readonly allTakenAtMs: number;
-  /** Since the nodes began, when the first stream was seen. */
+  /** The nodes' counters when the first stream was seen. */
   readonly delaysBefore: LoopDelays;
 }
 
-/** Sets a second, processors and event loops of the nodes, while the cluster is asked as often as later: that takes a tenth of two processors. */
+/**
+ * Measures the baseline set rate, CPU time and event-loop delay. The cluster is polled as often as later, because
+ * polling takes a tenth of two cores.
+ */
 async function ratesBefore(
   cluster: ProcessCluster,
   sets: Load,
@@ -154,12 +169,12 @@ async function ratesBefore(
   };
 }
 
-/** Follows the streams until the cluster is whole. */
+/** Follows the streams until the cluster is fully redundant. */
 async function watch(cluster: ProcessCluster, asked: string, nodeId: string, sets: Load): Promise<Watched> {
   let firstStream: Moment | undefined;
   let delaysBefore = await loopDelays(cluster, cluster.founders);
   let allTakenAtMs = -Infinity;
-  /** By group: bytes that its streams had to bring, when the first was seen, and when the node was in sync. */
+  /** For each group: the bytes that its streams had to send, when the first was seen, and when the node was in sync. */
   const groups = new Map<number, { bytes: Map<number, number>; sinceMs: number; untilMs: number; isData: boolean }>();
   await cluster.until(
     `${nodeId} is back`,
@@ -205,7 +220,7 @@ function isOutOfAll(report: ClusterReport | undefined, nodeId: string): boolean 
   return groups.length > 0 && groups.every(({ id }) => !isInSync(report, id, nodeId));
 }
 
-/** Of all nodes that feed learners. */
+/** Sums over all nodes that stream to learners. */
 async function transferBytes(
   cluster: ProcessCluster,
   ids: readonly string[],
@@ -221,9 +236,9 @@ async function transferBytes(
   return { bytes: sum('bytes'), kept: sum('kept') };
 }
 
-/** Lanes of sets over all entries, whatever becomes of them; perhaps none. */
+/** Starts zero or more lanes of sets over all entries, and ignores their outcomes. */
 class Load {
-  /** Sets, so far. */
+  /** The number of sets so far. */
   answered = 0;
   private stopped = false;
   private readonly lanes: readonly Promise<void>[];

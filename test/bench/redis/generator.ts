@@ -12,7 +12,7 @@ type Answer =
   | { readonly type: 'result'; readonly result: LapResult }
   | { readonly type: 'failure'; readonly message: string };
 
-/** The generator's side: runs laps as they are asked for, until the benchmark is gone. */
+/** Runs in the generator process, and executes the requested laps until the benchmark disconnects. */
 function serveLaps(): void {
   const answer = (message: Answer): void => void process.send?.(message);
   process.on('message', (lap) => {
@@ -24,7 +24,7 @@ function serveLaps(): void {
   process.on('disconnect', () => process.exit());
 }
 
-/** What the file of a benchmark does: it is the generator's as well. Exits with 2 when the flags are not understood. */
+/** The entry point of a benchmark file, which also serves as the generator's. It exits with 2 for invalid flags. */
 export async function runBenchmark<Flags>(
   readFlags: () => Flags,
   main: (flags: Flags) => Promise<void>,
@@ -41,7 +41,7 @@ export async function runBenchmark<Flags>(
   }
 }
 
-/** The benchmark's side. */
+/** The benchmark's handle to the generator process. */
 export class Generator {
   private readonly child: ChildProcess;
 
@@ -51,7 +51,7 @@ export class Generator {
     this.child = fork(program, [GENERATOR], { detached: true });
   }
 
-  /** One lap at a time. Rejects with what went wrong in it, and with the signal's reason. */
+  /** Runs one lap at a time. Rejects with the lap's error, or with the signal's reason. */
   async run(lap: Lap, signal: AbortSignal): Promise<LapResult> {
     const over = new AbortController();
     const until = { signal: AbortSignal.any([signal, over.signal]) };
@@ -68,7 +68,7 @@ export class Generator {
       signal.throwIfAborted();
       throw error;
     } finally {
-      over.abort(); // takes the listeners away
+      over.abort(); // removes the listeners
     }
   }
 

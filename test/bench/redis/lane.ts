@@ -11,26 +11,26 @@ import { RequestBatch, type RequestShape } from './request-batch.js';
 export interface Endpoint {
   readonly host: string;
   readonly port: number;
-  /** Authority of its certificate, where it speaks TLS. */
+  /** The certificate authority, if the endpoint uses TLS. */
   readonly ca?: string;
-  /** Numbers of the keys that are asked for here; all, if left out. */
+  /** The numbers of the keys that are requested here. The default is all keys. */
   readonly keys?: readonly number[];
 }
 
-/** Says which keys the requests are about, and when there have been enough. */
+/** Supplies the keys of the requests, and decides when to stop. */
 export interface KeySource {
   next(): number;
   isOver(nowMs: number): boolean;
 }
 
-/** What all lanes count together. */
+/** The counters that all lanes share. */
 export interface Tally {
-  /** Requests that were answered as they should be. */
+  /** The number of requests with a correct reply. */
   answered: number;
   failed: number;
-  /** What was wrong with the last one that failed. */
+  /** The error of the last failed request. */
   failure: string;
-  /** Of batches, from their sending to the last of their replies. */
+  /** The latency of batches, from sending until their last reply. */
   readonly latencies: Latencies;
 }
 
@@ -39,7 +39,7 @@ export interface LaneOptions {
   readonly shape: RequestShape;
   /** Requests in a batch. */
   readonly depth: number;
-  /** Read into; it may be the same for all lanes, since each scans what it got before another one reads. */
+  /** The read buffer. All lanes may share it, since each scans its data before another one reads. */
   readonly buffer: Buffer;
   readonly keys: KeySource;
   readonly tally: Tally;
@@ -50,16 +50,16 @@ export class Lane {
   readonly connected: Promise<void>;
   private readonly options: LaneOptions;
   private readonly socket: Socket;
-  /** Only ever rejects: when the connection fails or is closed, and when the replies are not the protocol. */
+  /** Never resolves. It rejects when the connection fails or closes, or on a protocol error. */
   private readonly broken: Promise<never>;
   private readonly batch: RequestBatch;
   private readonly scanner = new ReplyScanner((type, value) => this.onReply(type, value));
   /** One for the request, and one for its WAIT if it has one. */
   private readonly repliesEach: number;
-  /** Of the batch that is under way. */
+  /** The start time of the batch in flight. */
   private missingReplies = 0;
   private sentAtMs = 0;
-  /** What is wrong with the request whose replies are coming in; empty: nothing so far. */
+  /** The error of the request whose replies are arriving, or empty if there is none so far. */
   private fault = '';
   private onOver: () => void = () => undefined;
 
@@ -76,11 +76,11 @@ export class Lane {
       socket.once('error', reject);
       socket.once('close', () => reject(new Error(`${endpoint.host}:${endpoint.port} has closed the connection`)));
     });
-    this.broken.catch(() => undefined); // whoever waits for the lane is told
+    this.broken.catch(() => undefined); // the lane's promise reports the error
     this.connected = Promise.race([this.broken, new Promise<void>((resolve) => socket.once('connect', resolve))]);
   }
 
-  /** Resolves when there have been enough requests and all are answered. Rejects when the connection breaks. */
+  /** Resolves when the supply of keys ends and all requests are answered. Rejects when the connection breaks. */
   run(): Promise<void> {
     const over = new Promise<void>((resolve) => (this.onOver = resolve));
     this.send();
@@ -96,11 +96,11 @@ export class Lane {
     for (let i = 0; i < depth; i++) this.batch.setKey(i, keys.next());
     this.missingReplies = depth * this.repliesEach;
     this.sentAtMs = performance.now();
-    // All replies are there before the bytes change: the system has read them.
+    // The buffer changes only after all replies have arrived, so the server has read it.
     this.socket.write(this.batch.bytes);
   }
 
-  /** @returns true: go on reading */
+  /** @returns True, to continue reading. */
   private onBytes(length: number): boolean {
     try {
       this.scanner.scan(this.options.buffer, length);

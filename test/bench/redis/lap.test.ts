@@ -29,7 +29,7 @@ async function systemThatSays(answer: string, shape: RequestShape): Promise<{ po
   return { port: (server.address() as AddressInfo).port, sockets };
 }
 
-/** Each of six keys once, three at a time. */
+/** Requests each of six keys once, three at a time. */
 function lapOn(ports: readonly number[], shape: RequestShape, connections = 1): Promise<LapResult> {
   const endpoints = ports.map((port) => ({ host: '127.0.0.1', port }));
   const lap: Lap = { endpoints, pids: [], shape, connections, depth: DEPTH, keys: 6, random: undefined };

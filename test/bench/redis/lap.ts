@@ -15,7 +15,7 @@ export interface Lap {
   readonly depth: number;
   /** Keys are numbered from 0 to one less. */
   readonly keys: number;
-  /** Random keys of this seed for so long; undefined: each key once, in order. */
+  /** Uses random keys from this seed for this long. If it is undefined, each key is used once, in order. */
   readonly random: { readonly seed: number; readonly ms: number } | undefined;
 }
 
@@ -31,7 +31,7 @@ export interface LapResult extends Omit<Tally, 'latencies'> {
 const SILENCE_MS = 15_000;
 const READ_BYTES = 256 * 1024;
 
-/** Rejects when a connection fails or is closed, when replies are not the protocol, and when none comes for 15 s. */
+/** Rejects when a connection fails or closes, on a protocol error, or when no reply arrives for 15 s. */
 export async function runLap({ endpoints, pids, shape, connections, depth, keys, random }: Lap): Promise<LapResult> {
   const tally: Tally = { answered: 0, failed: 0, failure: '', latencies: new Latencies() };
   const sourceOf = (own: readonly number[] | undefined): KeySource => {

@@ -3,7 +3,7 @@ import { BULK, ERROR, INTEGER, NIL, ReplyScanner, SIMPLE } from './reply-scanner
 
 type Seen = readonly [type: number, value: number];
 
-/** What a scanner makes of these chunks, one after the other. */
+/** Returns the replies that a scanner finds in these chunks. */
 function scanned(...chunks: readonly Uint8Array[]): { seen: Seen[]; errorText: string } {
   const seen: Seen[] = [];
   const scanner = new ReplyScanner((type, value) => seen.push([type, value]));

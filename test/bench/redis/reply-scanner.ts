@@ -19,28 +19,32 @@ const DIGIT_0 = 0x30;
 const DIGIT_9 = 0x39;
 const MAX_ERROR_TEXT = 200;
 
-/** @param value of an integer, length of a bulk string (or NIL), else 0 */
+/** @param value The value of an integer, the length of a bulk string (or NIL), or otherwise 0. */
 export type OnReply = (type: number, value: number) => void;
 
 type Place = 'type' | 'line' | 'end of line' | 'body' | 'behind body' | 'end of body';
 
 export class ReplyScanner {
-  /** Of the last reply that was an error, its beginning. */
+  /** The start of the last error reply. */
   errorText = '';
   private readonly onReply: OnReply;
-  /** What the next byte is. */
+  /** The parser state. */
   private place: Place = 'type';
   private type = SIMPLE;
   private number = 0;
   private isNegative = false;
-  /** Of the body, bytes that are still to come. */
+  /** The remaining bytes of the body. */
   private missing = 0;
 
   constructor(onReply: OnReply) {
     this.onReply = onReply;
   }
 
-  /** Throws when this is not the protocol. @param bytes borrowed until this returns. @param length how many of them count */
+  /**
+   * Throws on a protocol error.
+   * @param bytes Borrowed until this returns.
+   * @param length The number of valid bytes.
+   */
   scan(bytes: Uint8Array, length: number): void {
     let at = 0;
     while (at < length) {

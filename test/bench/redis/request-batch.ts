@@ -9,18 +9,18 @@ export type Operation = 'set' | 'get';
 export interface RequestShape {
   readonly operation: Operation;
   readonly valueBytes: number;
-  /** Replicas that have to have a set: a WAIT follows each one. 0: no WAIT. */
+  /** The number of replicas that a WAIT after each set asks for, or 0 for no WAIT. */
   readonly replicas: number;
 }
 
-/** After which WAIT answers with fewer replicas than it was asked for. */
+/** The timeout after which WAIT returns fewer replicas than requested. */
 const WAIT_TIMEOUT_MS = 5_000;
 const KEY_DIGITS = KEY_BYTES - KEY_PREFIX.length;
 const DIGIT_0 = 0x30;
 
 export class RequestBatch {
   readonly bytes: Buffer;
-  /** Where the digits of the first key begin, and how far it is to those of the next. */
+  /** The offset of the first key's digits, and the stride to those of the next. */
   private readonly firstDigit: number;
   private readonly requestBytes: number;
 
@@ -33,7 +33,7 @@ export class RequestBatch {
     this.firstDigit = this.bytes.indexOf(KEY_PREFIX) + KEY_PREFIX.length;
   }
 
-  /** Makes the request at `index` of the batch one for the key of number `n`, as `keyOf` writes it. */
+  /** Sets the key of the request at `index` to number `n`, in the format of `keyOf`. */
   setKey(index: number, n: number): void {
     const first = this.firstDigit + index * this.requestBytes;
     let rest = n;

@@ -15,13 +15,13 @@ import type { Endpoint } from './lane.js';
 export type SystemName = 'dcache' | 'redis';
 
 export interface System {
-  /** In tables. */
+  /** The name in tables. */
   readonly name: string;
   readonly endpoints: readonly Endpoint[];
   readonly pids: readonly number[];
-  /** Replicas that a set waits for with WAIT; 0: the system answers when it is done. */
+  /** The number of replicas that a set waits for with WAIT, or 0 if the reply itself implies replication. */
   readonly replicas: number;
-  /** What its processes have said last, for the message when a connection breaks. */
+  /** Returns the last output of its processes, for the error message of a broken connection. */
   lastWords(): string;
   /** Idempotent. */
   stop(): Promise<void>;
@@ -39,7 +39,10 @@ export interface DcacheSystem extends System {
   readonly cluster: ProcessCluster;
 }
 
-/** @param program `bin/dcache` of another build. @param more of all nodes */
+/**
+ * @param program The `bin/dcache` of another build.
+ * @param more Further flags for all nodes.
+ */
 export async function startDcache(
   mode: Mode,
   tls?: TlsFiles,
@@ -49,9 +52,8 @@ export async function startDcache(
   const shape = mode === 'ecc' ? eccShape(RS_2_1) : raftShape(RS_2_1);
   const cluster = new ProcessCluster(shape);
   if (program !== undefined) cluster.programOf = () => program;
-  // For an end in a hurry, such as a second Ctrl-C.
-  const removeFolder = (): void => rmSync(cluster.folder, { recursive: true, force: true, maxRetries: 5 });
-  process.once('exit', removeFolder);
+  // This covers a forced exit, such as a second Ctrl-C.
+  process.once('exit', () => rmSync(cluster.folder, { recursive: true, force: true, maxRetries: 5 }));
   const ports = await freePorts(shape.nodes);
   try {
     await cluster.plan(...cluster.founders);
@@ -76,7 +78,10 @@ export async function startDcache(
   };
 }
 
-/** The same nodes, as clients of Redis Cluster ask them: each for the keys that it leads. @param keys how many there are */
+/**
+ * Returns the same nodes as Redis Cluster clients use them: each for the keys that it leads.
+ * @param keys The number of keys.
+ */
 export async function asClusterClients(dcache: DcacheSystem, keys: number): Promise<System> {
   const { cluster, name } = dcache;
   const first = parseAddress(cluster.plans.get(cluster.founders[0] ?? '')?.redisCluster ?? '')?.port ?? 0;

@@ -58,7 +58,7 @@ const memory = {
 const node = { up: true, residentBytes: 1e8, storeBytes: 4e5, storeBytesFor: null };
 const network = { sentPerSecond: null, receivedPerSecond: null, sentToNodesPerSecond: null };
 
-/** Four seconds; n2 is killed at 1 s, back at 2 s, and refilled at 3.5 s. */
+/** A run of four seconds: n2 is killed at 1 s, back at 2 s, and in sync at 3.5 s. */
 export function sampleRun(changes: Partial<RunReport> = {}): RunReport {
   return {
     schema: 'dcache.bench.run',

@@ -16,7 +16,7 @@ const SCREENS = [
   { name: 'phone and dark', size: '390,1500', dark: true, bar: '4aa8e8', ground: '14171b' },
 ];
 
-// Skipped without a Chromium, which is no package of this project.
+// Chromium is not a dependency of this project, so the test is skipped without it.
 describe('the page in a browser', NEEDS_BROWSER, () => {
   it.each(SCREENS)('has drawn its plots: $name', async ({ size, dark, bar, ground }) => {
     const folder = mkdtempSync(join(tmpdir(), 'dcache-test-'));

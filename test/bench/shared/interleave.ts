@@ -13,13 +13,13 @@ export interface Contender {
 
 export interface Measurement {
   readonly name: string;
-  /** Median of the rounds: wall-clock time of an operation. */
+  /** The wall-clock time of an operation, as the median of the rounds. */
   readonly microseconds: number;
-  /** Median of the rounds: processor time of an operation, all threads of the process together. */
+  /** The CPU time of an operation over all threads of the process, as the median of the rounds. */
   readonly cpuMicroseconds: number;
 }
 
-/** @param roundMs time of one round of one contender, about. */
+/** @param roundMs The approximate duration of one round of one contender. */
 export async function interleave(
   contenders: readonly Contender[],
   rounds: number,
@@ -45,8 +45,8 @@ interface Sample {
 }
 
 /**
- * How many operations fill a round, by the fastest of a few tries: one stall must not leave a contender with rounds so
- * short that their fixed costs are all that is measured. Also warms the contender up.
+ * Returns how many operations fill a round, and warms the contender up. It uses the fastest of a few tries, so that one
+ * stall cannot make the rounds so short that they measure only fixed costs.
  */
 async function calibrate(contender: Contender, roundMs: number): Promise<number> {
   for (let times = 1; ; times *= 2) {

@@ -1,7 +1,7 @@
 /** Sends requests sequentially, regardless of their outcome, and records the longest time without a reply. */
 import { asDcacheError } from '../../../src/base/errors.js';
 
-/** A lane that was refused at once does not ask again in the same breath. */
+/** A lane pauses for this long after an immediate refusal. */
 const PAUSE_MS = 5;
 
 export class Lane {
@@ -19,7 +19,7 @@ export class Lane {
     this.ended = this.run();
   }
 
-  /** The longest time without an answer since this was asked last, the one under way included. */
+  /** Returns the longest wait for a reply since the last call, including that of the request in flight. */
   takeLongestMs(): number {
     const nowMs = performance.now();
     const longestMs = Math.max(this.longestMs, nowMs - this.answeredAtMs);

@@ -3,10 +3,10 @@
  */
 import type { ProcessCluster } from '../../support/process-cluster.js';
 
-/** Samples by upper bound of their bucket, in seconds, cumulative as Prometheus has them. */
+/** The cumulative sample counts by upper bound in seconds, as in Prometheus. */
 export type LoopDelays = ReadonlyMap<number, number>;
 
-/** Of these nodes together, since each of them began. */
+/** Sums the histograms of these nodes since their start. */
 export async function loopDelays(cluster: ProcessCluster, ids: readonly string[]): Promise<LoopDelays> {
   const sums = new Map<number, number>();
   for (const id of ids) {
@@ -21,7 +21,7 @@ export async function loopDelays(cluster: ProcessCluster, ids: readonly string[]
   return sums;
 }
 
-/** What has come since `before`. */
+/** Returns the samples since `before`. */
 export function delaysSince(before: LoopDelays, after: LoopDelays): LoopDelays {
   return new Map([...after].map(([bound, count]) => [bound, count - (before.get(bound) ?? 0)]));
 }
@@ -30,7 +30,7 @@ export function sampleCount(delays: LoopDelays): number {
   return delays.get(Infinity) ?? 0;
 }
 
-/** The bound of the bucket in which that part of the samples ends, in ms. */
+/** Returns the upper bound of the bucket that contains the quantile, in ms. */
 export function boundOf(delays: LoopDelays, part: number): number {
   const wanted = sampleCount(delays) * part;
   return (
@@ -38,7 +38,7 @@ export function boundOf(delays: LoopDelays, part: number): number {
   );
 }
 
-/** The same within the bucket, in ms, as if its samples were spread evenly: what Prometheus' histogram_quantile says. */
+/** Interpolates the quantile within its bucket, in ms, like Prometheus' histogram_quantile. */
 export function quantileOf(delays: LoopDelays, part: number): number {
   const wanted = sampleCount(delays) * part;
   let [lower, below] = [0, 0];

@@ -7,7 +7,7 @@ import { Redis } from 'ioredis';
 
 const clients = workerData.map(({ host, port }) => {
   const client = new Redis(port, host, { maxRetriesPerRequest: 0 });
-  client.on('error', () => undefined); // requests fail by themselves
+  client.on('error', () => undefined); // The requests report their own failures.
   return client;
 });
 let round = { longestMs: 0, failed: 0, isOver: true };

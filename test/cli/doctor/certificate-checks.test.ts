@@ -25,7 +25,7 @@ async function listening(server: Server): Promise<string> {
   return `127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-/** Of a node that shows such a certificate, asked by somebody who trusts that authority. */
+/** Checks a node that presents this certificate, as a client that trusts that authority. */
 async function found(wanted: Wanted, trusted = authority): Promise<Finding> {
   const { cert, key } = await authority.sign('n1', { hosts: ['127.0.0.1'], isNode: true, ...wanted });
   const address = await listening(createTlsServer({ cert, key }));

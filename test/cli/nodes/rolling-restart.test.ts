@@ -6,7 +6,7 @@ import { rejoinProgress } from '../../../src/cluster/redundancy.js';
 import { applyAll, life, newMap } from '../../cluster/some-maps.js';
 
 const MAP = newMap(2, 1);
-/** n3 has left group 0. */
+/** A report in which n3 has left group 0. */
 const LEFT = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: life(3) }]);
 
 function node(number: number, changed: Partial<NodeReport> = {}): NodeReport {

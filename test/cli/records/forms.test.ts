@@ -5,7 +5,7 @@
 import { expect, test } from 'vitest';
 import { read, shownRecord } from './read.js';
 
-/** "key=value" of all records, then notes behind a dash. */
+/** Returns "key=value" for each record, and then the notes after a dash. */
 async function loaded(name: string, content: string): Promise<string[]> {
   const { records, notes } = await read(content, undefined, undefined, name);
   return [...records.map(shownRecord), ...notes.map((note) => `- ${note}`)];

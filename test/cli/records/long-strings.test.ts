@@ -6,7 +6,7 @@ import type { Ask } from '../../../src/service/ask.js';
 import { FOREVER } from '../../../src/store/requests.js';
 import { StagedCache } from '../../redis/scripts/staged-cache.js';
 
-/** Each case lists the fates of the first requests, of which a `lost` one is executed but not answered. */
+/** Each case lists the outcomes of the first requests. A `lost` one is executed but not answered. */
 test.each([
   ['refuses the first write', ['refused'], 1, false],
   ['refuses a patch', ['done', 'refused'], 1, false],

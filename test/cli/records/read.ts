@@ -9,7 +9,7 @@ interface Read {
   readonly notes: readonly string[];
 }
 
-/** In pieces of a few bytes: what is cut anywhere is read as if it were whole. */
+/** Splits the input into chunks of a few bytes, which must not affect the result. */
 export async function read(
   content: string | Buffer,
   format?: RecordFormat,
@@ -31,7 +31,7 @@ export async function read(
   return { records, notes };
 }
 
-/** "key=value", with " for 5 ms" where it ends; a hash as "key={a: 1, b: 2}". */
+/** Formats a record as "key=value", with " for 5 ms" for a TTL, and a hash as "key={a: 1, b: 2}". */
 export function shownRecord({ key, value, fields, ttlMs }: KvRecord): string {
   const hash = fields?.map((field) => `${String(field.name)}: ${String(field.value)}`).join(', ');
   const shown = hash === undefined ? String(value) : `{${hash}}`;

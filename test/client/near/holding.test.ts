@@ -27,7 +27,7 @@ let asked: ToNode[];
 let told: ToHolder[];
 let leaseMs: number;
 let ttlMs: number;
-/** Keys with changes that are not committed, and who waits for each. */
+/** The keys with uncommitted changes, and the callbacks that wait for each. */
 let changing: Map<string, (() => void)[]>;
 
 const tagOf = (key: Uint8Array): number => -(key[0] ?? 0);

@@ -14,7 +14,9 @@ export function testNearCache(cluster: () => ProcessCluster, mode: Mode): void {
     return client;
   }
 
-  /** What `read` gives when it needs no request; in raft mode, where it always does, at once. */
+  /**
+   * Returns the result of `read` once it needs no request. In raft mode it always needs one, so this returns at once.
+   */
   async function near<V, Answer>(client: DcacheClient<V>, read: () => Promise<Answer>): Promise<Answer> {
     const { answer } = await cluster().until('it is read near', async () => {
       await read();
@@ -81,7 +83,7 @@ export function testNearCache(cluster: () => ProcessCluster, mode: Mode): void {
     setImmediate(() => (turn.hasCome = true));
     let reads = 0;
     for (; !turn.hasCome; reads++) await client.get('hot');
-    // More than any machine does in a millisecond, fewer than in the time of a promise.
+    // This is more than any machine serves in a millisecond, and less than it serves within one lease.
     expect(reads).toBeLessThan(100_000);
   });
 }

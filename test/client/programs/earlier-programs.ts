@@ -27,7 +27,7 @@ export async function parsed(): Promise<JsonValue | undefined> {
   return second ?? report;
 }
 
-/** Around any client. */
+/** A wrapper around any client. */
 export class Prefixed<V> {
   private readonly client: DcacheClient<V>;
   constructor(client: DcacheClient<V>) {
@@ -56,7 +56,7 @@ export class Counting<V> extends DcacheClient<V> {
   }
 }
 
-/** In tests of programs. */
+/** A mock, as in an application's tests. */
 export class Fake implements Pick<DcacheClient<JsonValue>, 'get' | 'getOrSet' | 'mset'> {
   get(): Promise<JsonValue | undefined> {
     return Promise.resolve(1);

@@ -37,7 +37,7 @@ export const list = jsonCodecOf<readonly User[]>();
 export const dates = jsonCodecOf<Visit>(); // refused: JSON has no dates: store date.toISOString()
 export const nested = jsonCodecOf<readonly Map<string, Visit>[]>(); // refused: JSON has no maps
 
-/** As programs had to write it before. */
+/** This is how programs had to write it in earlier releases. */
 export function ofAnyType<V extends JsonValue>(read: (json: JsonValue) => V): Codec<V> {
   return jsonCodecOf(read);
 }

@@ -120,7 +120,7 @@ describe('a release request to a primary', () => {
     expect(ledger.answer(heartbeatOf(life(1)), at(NOW + 700))).toMatchObject({ leaseMs: 500, exceptGroups: [0] });
     const [lease] = ledger.leases(NOW + 700);
     if (lease === undefined) throw new Error('the others go on');
-    // As the grant at 499 has it.
+    // This follows from the grant at 499.
     expect([0, 1].map((group) => leaseEndMs(lease, group))).toEqual([NOW + 1_049, NOW + 1_250]);
   });
 

@@ -159,7 +159,7 @@ describe('a group that is damaged', () => {
       loss: 'declared',
       inSync: groupOf(MAP).inSync,
     });
-    // What was told is of an epoch that is over.
+    // The report is from an earlier epoch.
     expect(previewLosses(after, observe(after, 5, { 4: reported() }))).toEqual([]);
   });
 

@@ -17,7 +17,7 @@ const STOPPED = { isJournaled: false, isPartial: false, logs: [] };
 const PARTIAL = { isJournaled: true, isPartial: true, logs: [] };
 const EMPTY = { incarnation: 2, leased: false };
 
-/** These nodes are back with what their first lives had of group 0. */
+/** These nodes have returned with the data of group 0 from their first incarnations. */
 function heirs(numbers: readonly number[], changed: Changes[number] = {}, kind = STOPPED): Changes {
   const reportOf = (number: number) => ({ resumes: [{ group: 0, incarnation: life(number).incarnation, ...kind }] });
   return Object.fromEntries(numbers.map((number) => [number, { ...EMPTY, report: reportOf(number), ...changed }]));

@@ -19,7 +19,7 @@ const SILENT = { heardMsAgo: TIMINGS.heartbeatTimeoutMs, leased: false };
 const EMPTY = { incarnation: 2, leased: false };
 const WAITS = { report: { commitsWaiting: [0] } };
 
-/** The node is back in a later life with the shutdown image of its first one. */
+/** The node has returned in a later incarnation with the shutdown image of its first one. */
 function backWithImage(number: number, incarnation = 2, changed: Partial<SavedIncarnation> = {}): Changes[number] {
   const image = { group: 0, incarnation: life(number).incarnation, isJournaled: false, isPartial: false, logs: [] };
   return { incarnation, leased: false, report: { resumes: [{ ...image, ...changed }] } };

@@ -17,7 +17,7 @@ test('all groups that use a broken link remove the same end: the one that does n
     const observed = observe(MAP, 5, changes);
     const victims = MAP.groups.flatMap((group) => linkVictim(MAP, group, observed) ?? []);
     expect(victims).toEqual([0, 1, 2, 4].map(() => ({ type: 'member', member: life(victim) })));
-    // In group 3, n4 and n5 and n1 hold the data and n2, n3 the parity: n1 and n4 have nothing to say to each other.
+    // In group 3, n4, n5 and n1 hold data and n2 and n3 parity, so n1 and n4 exchange no messages.
     expect(linkVictim(MAP, groupOf(MAP, 3), observed)).toBeUndefined();
   }
 });

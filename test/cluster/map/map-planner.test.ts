@@ -91,7 +91,7 @@ describe('creation of the groups', () => {
       planMapChange(EMPTY_MAP, observe(EMPTY_MAP, 5, { 2: { report } }, { members: nodes(5), groupsPerNode: 2 }));
     expect(planned({ mostPlaces: 0, freeBytes: 0 })).toBeUndefined();
     expect(planned({ mostPlaces: 1_000, freeBytes: 1 })).toMatchObject({ groups: { length: 5 } });
-    // Release 0.1.0 never says.
+    // Release 0.1.0 does not report this.
     expect(planned({ mostPlaces: 0, freeBytes: 1 })).toMatchObject({ groups: { length: 5 } });
   });
 });

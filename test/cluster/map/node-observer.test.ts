@@ -39,7 +39,7 @@ const hear = (to: NodeObserver, member = life(1), nowMs = NOW, sequence = 1, rep
     inProgress: NONE,
   });
 
-/** The first heartbeat of a life after it has been answered. */
+/** Delivers the first heartbeat that an incarnation sends after a reply. */
 const hearAnswered = (to: NodeObserver, member: GroupMember, nowMs = NOW, term = TERM) =>
   to.onHeartbeat(heartbeatOf(member, {}, 2, term), {
     nowMs,
@@ -169,7 +169,7 @@ test('an incarnation that is unconfirmed in this term replaces no other, because
   const listening = monitor();
   const incarnationOf1 = () => listening.observations(NOW).nodes.get(life(1).nodeId)?.incarnation;
   hear(listening, life(1, 2), NOW, 1);
-  expect(incarnationOf1()).toBeUndefined(); // the map names life 1
+  expect(incarnationOf1()).toBeUndefined(); // the map has incarnation 1
   hearAnswered(listening, life(1, 2));
   expect(hear(listening, life(1))).toMatchObject({ leaseMs: 0, term: TERM });
   expect(hearAnswered(listening, life(1), NOW, TERM - 1)).toMatchObject({ leaseMs: 0 });
@@ -191,7 +191,7 @@ test('a primary with broken links is asked, then goes without leases for these g
   const first = TIMINGS.linkTimeoutMs;
   for (let ms = 0; ms <= first - 100; ms += 100) expect(hearAll(listening, NOW + ms, reports)[0]?.letGo).toEqual([]);
   const asked = hearAll(listening, NOW + first, reports)[0];
-  // In groups 0, 4 and 3 it holds data; where it holds parity nothing need be asked.
+  // It holds data in groups 0, 4 and 3. Parity positions need no request.
   expect(asked).toMatchObject({ leaseMs: 500, letGo: [{ group: 0 }, { group: 3 }, { group: 4 }] });
   expect(hearAll(listening, NOW + first + 250, reports)[0]?.exceptGroups).toEqual([]);
   expect(hearAll(listening, NOW + first + 500, reports)[0]?.exceptGroups).toEqual([0, 3, 4]);
@@ -228,7 +228,8 @@ test('a primary that never releases its group does not keep the learners of othe
   const promotedAfterMs: number[] = [];
   const askedAtMs: number[] = [];
   for (let ms = 0; ms <= 3_000; ms++) {
-    // Beats of 100 ms and a little, as timers have them; the leader looks at its plan at other times, and after each heartbeat.
+    // Heartbeats come a little more than 100 ms apart, as with real timers. The leader plans after each heartbeat and
+    // at other times.
     for (let number = 1; number <= 5; number++) {
       if (ms % 101 !== number * 3) continue;
       const member = number === 1 ? life(1, 2) : life(number);

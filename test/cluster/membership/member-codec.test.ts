@@ -13,7 +13,7 @@ import { applyMemberCommand, NO_MEMBERS } from '../../../src/cluster/membership/
 import { EMPTY_REGISTRY } from '../../../src/cluster/membership/registry.js';
 import { member, someCommand, someMember, someMembers } from '../some-members.js';
 
-/** For each format, what it encodes and both directions. */
+/** Each format, with a generator of its values, its encoder and its decoder. */
 const FORMATS = {
   'a member command': format(someCommand, encodeMemberCommand, decodeMemberCommand),
   'the context of a membership change': format(
@@ -36,7 +36,7 @@ function format<T>(some: fc.Arbitrary<T>, encode: (value: T) => Uint8Array, deco
       fc.assert(
         fc.property(some, (value) => {
           const bytes = encode(value);
-          // The context of a change may be empty: nobody is added.
+          // The context of a change is empty if no member is added.
           for (let length = 1; length < bytes.length; length++) {
             expect(() => decode(bytes.subarray(0, length)), `first ${length} bytes`).toThrow(MalformedBytes);
           }
@@ -87,7 +87,7 @@ test('the list keeps the format of the first release until the cluster version r
   expect([format(1), format(2)]).toEqual([3, 4]);
 });
 
-/** A member of an earlier format ends sooner: each format has added a field, which of this member is one byte of 0. */
+/** A member of an earlier format is shorter: each format has added a field, which is one zero byte for this member. */
 test.each([
   ['incarnations', 2, 1],
   ['data addresses', 1, 2],

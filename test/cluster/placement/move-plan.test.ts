@@ -8,7 +8,7 @@ import type { Observations } from '../../../src/cluster/map/observations.js';
 import { applyAll, groupOf, life, newMap, node, nodes } from '../some-maps.js';
 import { NOW, observe } from '../some-observations.js';
 
-/** @param zones of n1, n2 and so on; all in one if left out */
+/** @param zones The zones of n1, n2 and so on. By default all are in one zone. */
 function plan(
   map: ClusterMap,
   count: number,
@@ -19,7 +19,7 @@ function plan(
   return planMove(map, observe(map, count, reports, { members: nodes(count), clusterVersion: 2, ...changed }));
 }
 
-/** The map when that move is over. */
+/** Returns the map after that move. */
 function afterMove(map: ClusterMap, group: number, position: number, by: Group['holders'][number]): ClusterMap {
   const before = groupOf(map, group);
   const member = life(Number(by.slice(1)));
@@ -34,7 +34,7 @@ function afterMove(map: ClusterMap, group: number, position: number, by: Group['
   };
 }
 
-/** Every move is planned, made and followed by the next, until there is none. */
+/** Plans and completes moves until there is none left. */
 function settle(
   map: ClusterMap,
   count: number,
@@ -81,7 +81,10 @@ describe('a node that holds less than its share', () => {
   });
 });
 
-/** What each node says that its places cost. @param bytesOf MiB, by group and position */
+/**
+ * Returns each node's report of the size of its positions.
+ * @param bytesOf MiB, by group and position.
+ */
 function loadsOf(
   { groups }: ClusterMap,
   count: number,
@@ -97,7 +100,7 @@ function loadsOf(
 }
 
 describe('positions that take more memory than others', () => {
-  /** Every move is made, until there is none. */
+  /** Plans and completes moves until there is none left. */
   function settleBytes(count: number, bytesOf: (group: number, position: number) => number, start: ClusterMap) {
     let map = start;
     for (let moves = 0; ; moves++) {
@@ -110,7 +113,7 @@ describe('positions that take more memory than others', () => {
   }
 
   test('count by their weight, so that nodes hold about the same', () => {
-    // All that one group has in common: its hash tags hold five times as much.
+    // All of this load is on one group, whose hash tags hold five times as much.
     const bytesOf = (group: number): number => (group === 0 ? 50 : 10);
     const { map } = settleBytes(10, bytesOf, newMap(3, 2, 4));
     const held = nodes(10).map((nodeId) =>
@@ -175,7 +178,7 @@ describe('the holders of a group', () => {
       fc.property(fc.constantFrom([2, 1], [3, 2], [1, 2]), someZones, ([k = 2, m = 1], zones) => {
         const { map } = settle(newMap(k, m), zones.length, zones);
         const sizes = [...new Set(zones)].map((zone) => zones.filter((other) => other === zone).length);
-        // One holder after the other goes to a zone that has fewest, and a node more.
+        // The holders move one at a time to the zone with the fewest, and one node is added.
         const even = sizes.map(() => 0);
         for (let i = 0; i < k + m; i++) {
           const capacity = even.map((count, zone) => (count < (sizes[zone] ?? 0) ? count : Infinity));

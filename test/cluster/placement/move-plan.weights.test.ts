@@ -7,7 +7,7 @@ import { observe } from '../some-observations.js';
 const MIB = 2 ** 20;
 const MAP = newMap(2, 1);
 
-/** Of the places of group 0, when all places cost what is usual but those of n1, n2 and n3 there. */
+/** Returns the weights of group 0, when only the positions of n1, n2 and n3 in it have unusual costs. */
 function weightsOf(
   usual: Omit<PositionLoad, 'group'>,
   ...others: readonly Partial<PositionLoad>[]
@@ -34,7 +34,7 @@ describe('a position counts', () => {
 
   test('as many times as it takes more memory than usual, and half if it takes far less', () => {
     const usual = { bytes: 10 * MIB, processor: 0 };
-    // 120 MiB in nine places.
+    // 120 MiB in nine positions.
     const [first, ...rest] = weightsOf(usual, { bytes: 59 * MIB }, { bytes: 1 * MIB }, { bytes: 0 });
     expect(first).toEqual([4, 0.5, 0.5]);
     expect(rest).toEqual(ALIKE.slice(1));

@@ -134,7 +134,7 @@ describe('a holder that is back', () => {
     expect(planHandOver(map, changed(STABLE_MS - 1), life(4))).toEqual([]);
     expect(planMapChange(map, changed(STABLE_MS - 1))).toBeUndefined();
     expect(planHandOver(map, changed(STABLE_MS), life(4))).toEqual([{ group: 0, epoch: 2 }]);
-    // Somebody has just been asked, for a group that is not the first.
+    // A handover has just been requested for a group other than the first.
     const asked = (msAgo: number, epoch = 2) => ({
       ...observed,
       asked: { groups: [{ group: 3, epoch }], sinceMs: NOW - msAgo },
@@ -142,7 +142,7 @@ describe('a holder that is back', () => {
     expect(planHandOver(map, asked(STABLE_MS - 1), life(4))).toEqual([]);
     expect(planHandOver(map, asked(STABLE_MS - 1), life(2))).toEqual([{ group: 3, epoch: 2 }]);
     expect(planMapChange(map, asked(STABLE_MS - 1))).toBeUndefined();
-    // It has not obeyed, or the group has changed since.
+    // The node has not complied, or the group has changed since.
     for (const past of [asked(STABLE_MS), asked(0, 1)]) {
       expect(planHandOver(map, past, life(4))).toEqual([{ group: 0, epoch: 2 }]);
       expect(planMapChange(map, past)).toMatchObject({ type: 'promote', group: 1 });

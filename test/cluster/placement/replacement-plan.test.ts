@@ -15,13 +15,16 @@ const OUT = applyAll(
   MAP,
   MAP.groups.map(({ id }) => ({ type: 'remove', group: id, epoch: 1, member: life(3) }) as const),
 );
-/** Of n3: it has not been heard of for long. */
+/** The observation of n3, which has been silent for a long time. */
 const GONE = { 3: { incarnation: 0, leased: false } };
 const without = (count: number, ...gone: number[]) => nodes(count).filter((id) => !gone.map(node).includes(id));
 
 type Changes = Parameters<typeof observe>[2];
 
-/** With the first `count` nodes up, but those in `changes`, and as members all but those `removed`. */
+/**
+ * Returns observations with the first `count` nodes up, except for `changes`, and with all but the `removed` ones as
+ * members.
+ */
 function plan(
   map: ClusterMap,
   id: number,
@@ -119,7 +122,7 @@ test('and the replaced node holds nothing when it returns', () => {
   }
 });
 
-/** The map after all groups that have something to give away have been planned at once, and their commands applied. */
+/** Plans all groups with a position to reassign at once, and returns the map after their commands. */
 function replaceAll(map: ClusterMap, count: number, changes: Changes, removed: readonly number[]): ClusterMap {
   const commands = map.groups.flatMap(({ id }) => plan(map, id, count, changes, removed) ?? []);
   return applyAll(map, commands);
@@ -128,7 +131,7 @@ function replaceAll(map: ClusterMap, count: number, changes: Changes, removed: r
 const placesOfAll = (map: ClusterMap) =>
   Object.fromEntries([...shardPositionsHeld(map.groups)].sort(([a], [b]) => (a < b ? -1 : 1)));
 
-/** RS(3, 2) with seven groups on n1 to n7, each begun one node further. */
+/** RS(3, 2) with seven groups on n1 to n7, each starting one node later. */
 const WIDE = applyMapCommand(
   EMPTY_MAP,
   { type: 'create-groups', k: 3, m: 2, groups: defaultGroups(nodes(7), 3, 2), members: lives(7) },

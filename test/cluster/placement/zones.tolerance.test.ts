@@ -11,7 +11,7 @@ function mapOf(count: number, k: number, m: number): ClusterMap {
   ]);
 }
 
-/** Of n1, n2 and so on by their zones, all of which vote. */
+/** Returns the tolerance of n1, n2 and so on in these zones, all of which vote. */
 function told(
   zones: string,
   k: number,

@@ -77,7 +77,7 @@ describe('a change', () => {
     const open = [ANN, user('default', { passwords: [], needsNoPassword: true })];
     expect(changed(open, { name: 'default', password: replace })[1]).toMatchObject({ needsNoPassword: false });
     expect(changed([ANN], { name: 'bob', role: 'read', password: none })[1]).toMatchObject({ needsNoPassword: false });
-    // Left out is not the same as waived.
+    // An omitted password differs from an explicitly disabled one.
     expect(changed([ANN], { name: 'default', role: 'read' })[1]).toMatchObject({ needsNoPassword: false });
   });
 

@@ -51,7 +51,7 @@ beforeEach(async () => {
 
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-/** The message of the refusal; the log's file is as it was before. */
+/** Returns the error message, and checks that the log's file is unchanged. */
 async function refusal(code: string): Promise<string> {
   const before = existsSync(file) ? readFileSync(file) : undefined;
   const outcome: unknown = await openRaftLog({ folder, maxTailBytes, journalBytes }).then(

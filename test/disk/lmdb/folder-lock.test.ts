@@ -23,7 +23,10 @@ afterEach(() => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-/** Of the main thread of a process. @param started empty: the pid alone decides. */
+/**
+ * Returns the claim of a process's main thread.
+ * @param started If it is empty, the pid alone decides.
+ */
 function claimOf(pid: number, nonce: string, content = '', started = ''): string {
   const name = `claim-${pid}-${pid}-${started}-${nonce}`;
   writeFileSync(join(folder, name), content);
@@ -61,7 +64,7 @@ test('of two that have just put their claims, the first by nonce gets the folder
 
   const other = claimOf(process.ppid, last);
   const claim = claimFolder(folder);
-  await new Promise(setImmediate); // it looks round before it first waits
+  await new Promise(setImmediate); // it checks once before it waits
   const own = readdirSync(folder).find((name) => name !== other) ?? '';
   expect(readFileSync(join(folder, own), 'utf8')).not.toBe('holds');
   rmSync(join(folder, other));
@@ -82,7 +85,7 @@ test('a claim that cannot be taken back is a typed error of closing, and does no
   const { close } = await openRaftLog(options);
   const claim = join(folder, readdirSync(folder).find((name) => name.startsWith('claim-')) ?? '');
   rmSync(claim);
-  mkdirSync(claim); // what is no file cannot be removed as one
+  mkdirSync(claim); // a directory cannot be unlinked
   await expect(close()).rejects.toMatchObject({
     name: 'DcacheError',
     message: expect.stringContaining(`data directory ${folder}: closing failed`) as string,
@@ -100,7 +103,7 @@ test('two claims of one process are distinguished', async () => {
   (await claimFolder(folder))();
 });
 
-// Elsewhere threads have no ids that others can look up.
+// Other systems have no thread IDs that another process can look up.
 test('what another thread of this process holds is refused until that thread is dead', NEEDS_LINUX, async () => {
   requireBuild();
   const module = new URL('../../../dist/disk/lmdb/folder-lock.js', import.meta.url).href;

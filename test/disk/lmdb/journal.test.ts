@@ -34,10 +34,10 @@ function append(log: RaftLog, first: number, end: number, commit = 0, dataBytes 
   log.append(batch({ hardState: { term: 2, vote: 1, commit }, entries: entriesOf(first, end, 2, dataBytes) }));
 }
 
-/** The folder as it is now, as if the process had died; `change` does what else happened to the journal. */
+/** Copies the directory as if the process had died now. `change` damages the journal further. */
 async function reopen(name: string, change: (journal: Buffer) => void = () => undefined): Promise<OpenLog> {
   const folder = place(name);
-  // Without the claim of this process, which lives.
+  // The copy omits the lock of this process, which is still running.
   cpSync(join(place('running'), 'log'), join(folder, 'log'), { recursive: true });
   const journal = readFileSync(journalOf(folder));
   change(journal);

@@ -38,7 +38,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 1, arbitrary: fc.record({ type: fc.constant('reopen') }) },
 );
 
-/** Carries out `step`, the same on both, as far as the state of the model allows it. */
+/** Executes `step` on both logs, if the state of the model allows it. */
 function execute(it: Step, model: MemoryRaftLog, logs: readonly RaftLog[]): void {
   const { hardState } = model.initialState();
   const [last, base] = [model.lastIndex(), model.firstIndex() - 1];
@@ -86,7 +86,7 @@ test('the lmdb log reads like the plain one after any history', async () => {
     fc.asyncProperty(
       fc.array(step, { maxLength: 30 }),
       fc.constantFrom(0, 200, 1_000_000),
-      // Too short for any batch, for some, for all.
+      // The limits are too small for any batch, for some, and for none.
       fc.constantFrom(0, 600, 6_000, 1_000_000),
       async (steps, maxTailBytes, journalBytes) => {
         const folder = join(root, String(folders++));
@@ -96,13 +96,13 @@ test('the lmdb log reads like the plain one after any history', async () => {
           if (it.type === 'reopen') {
             await open.close();
             open = await openRaftLog({ folder, maxTailBytes, journalBytes });
-            // A commit index that moved alone need not survive.
+            // A change of only the commit index need not be durable.
             const [hardState, kept] = [model.initialState().hardState, open.log.initialState().hardState];
             expect(kept.commit).toBeLessThanOrEqual(hardState.commit);
             expect({ ...kept, commit: 0 }).toEqual({ ...hardState, commit: 0 });
             open.log.append(batch({ hardState }));
           } else {
-            // The memory model goes last, since the step is worked out from it.
+            // The memory model goes last, since the step is derived from it.
             execute(it, model, [open.log, model]);
           }
           compare(open.log, model);

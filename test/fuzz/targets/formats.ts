@@ -10,14 +10,14 @@ export interface Format<T> {
   readonly group: Group;
   readonly some: fc.Arbitrary<T>;
   readonly encode: (value: T) => Uint8Array;
-  /** Undefined is a refusal too. */
+  /** Returning undefined also counts as a rejection. */
   readonly decode: (bytes: Uint8Array) => T | undefined;
   readonly reseal?: (input: Uint8Array) => void;
-  /** MalformedBytes if left out. */
+  /** The default is MalformedBytes. */
   readonly refusal?: (error: unknown) => boolean;
 }
 
-/** What a parser says no with that has undefined for it. */
+/** The error that stands for a parser's result of undefined. */
 class Refused extends Error {}
 
 export const isMalformed = (error: unknown): boolean => error instanceof MalformedBytes;
@@ -27,7 +27,7 @@ export const isError =
   (error: unknown): boolean =>
     error instanceof DcacheError && codes.includes(error.code);
 
-/** What is decoded can be encoded, and is then decoded as the same. */
+/** Creates a target whose decoded values must round-trip. */
 export function formatTarget<T>(format: Format<T>): Target {
   const { name, group, some, encode, decode, reseal, refusal = isMalformed } = format;
   return {
@@ -48,7 +48,7 @@ export interface TextParser<T> {
   readonly group: Group;
   readonly specimens: fc.Arbitrary<string>;
   readonly words?: readonly string[];
-  /** Undefined is a refusal too. */
+  /** Returning undefined also counts as a rejection. */
   readonly parse: (text: string) => T | undefined | Promise<T | undefined>;
   /** Throws unless the value is one that the rest of the program may be given. */
   readonly check?: (value: T) => void;

@@ -93,7 +93,7 @@ function channelAnswerFrame(answers: readonly Answer[]): Uint8Array {
   return batch.take();
 }
 
-/** Sums up header and payload of every frame as far as there are whole ones. */
+/** Summarizes the header and payload of every complete frame. */
 function resealLink(input: Uint8Array): void {
   const view = new DataView(input.buffer, input.byteOffset, input.length);
   for (let at = 0; at + FRAME_HEADER_BYTES <= input.length;) {
@@ -105,7 +105,7 @@ function resealLink(input: Uint8Array): void {
   }
 }
 
-/** In pieces of a length that follows from the input; what is behind the last whole frame is waited for. */
+/** Feeds the input in chunks whose length derives from the input. Bytes after the last complete frame stay buffered. */
 function readLink(input: Uint8Array): void {
   const reader = new FrameReader(MAX_PAYLOAD_BYTES);
   const step = 1 + ((input[5] ?? 0) % 64);
@@ -150,7 +150,7 @@ function answerFrame(answers: readonly GivenAnswer[]): Uint8Array {
 function readAnswers(payload: Uint8Array): void {
   const answers = answersIn(payload);
   const again = answersIn(payloadOf(answerFrame(answers)));
-  // Errors are not equal: each has a stack of its own.
+  // Errors never compare equal, because each has its own stack.
   assert.deepEqual(again.map(plain), answers.map(plain));
 }
 
@@ -172,7 +172,7 @@ const someJournal = fc.array(fc.integer({ min: 1, max: 4 }), { minLength: 1, max
 
 const HEAD_BYTES = 32;
 
-/** The checksum of the first head and its directory, as long as its count says. */
+/** Repairs the checksum of the first header and its directory. */
 function resealJournal(input: Uint8Array): void {
   if (input.length < HEAD_BYTES) return;
   const view = new DataView(input.buffer, input.byteOffset, input.length);

@@ -44,7 +44,9 @@ function withLength(bytes: Uint8Array): Uint8Array {
   return new ByteWriter().lengthAndBytes(bytes).finish();
 }
 
-/** What grpc-js is handed for a message, and refuses to hand on. `understand` goes on with what was decoded. */
+/**
+ * Creates a target for the decoder that grpc-js uses for a message. `understand` processes the decoded message further.
+ */
 function messageTarget<T>(
   name: string,
   codec: Codec<T>,

@@ -27,7 +27,7 @@ import { request } from '../../support/redis-socket.js';
 import type { Target } from '../target.js';
 import { formatTarget, textTarget } from './formats.js';
 
-/** In double quotes, each byte by its number. */
+/** Quotes a word in double quotes, with every byte escaped. */
 function quoted(words: readonly Uint8Array[]): Buffer {
   const texts = words.map(
     (word) => `"${Array.from(word, (byte) => `\\x${byte.toString(16).padStart(2, '0')}`).join('')}"`,
@@ -67,7 +67,9 @@ function parse(input: Uint8Array, pieceBytes: number): Outcome {
   return { requests, error: undefined };
 }
 
-/** In pieces of a length that follows from the input, and whole: what comes out is the same, an error included. */
+/**
+ * Parses the input both whole and in chunks whose length derives from the input. The results and errors must be equal.
+ */
 function readRequests(input: Uint8Array): void {
   const whole = parse(input, Math.max(1, input.length));
   assert.deepEqual(parse(input, 1 + ((input[5] ?? 0) % 64)), whole);
@@ -76,7 +78,7 @@ function readRequests(input: Uint8Array): void {
 
 const latin1 = (text: string): Buffer => Buffer.from(text, 'latin1');
 class NoScript extends Error {}
-/** Ends what a spoilt script never would. */
+/** Stops a mutated script that would never finish. */
 const SCRIPT_BOUNDS = { steps: 100_000, bytes: 4 * 1024 * 1024 };
 
 const someBytes = fc.uint8Array({ maxLength: 12 });
@@ -171,7 +173,7 @@ export const REDIS_TARGETS: readonly Target[] = [
       ' .. ',
       '0x',
     ],
-    // Whatever it is, it is answered, and never with more than one reply.
+    // Every request gets exactly one reply.
     read: (input) => {
       const told = new EmptyCache(SCRIPT_BOUNDS).run(Buffer.from(input).toString('latin1'), { keys: ['a', 'b'] });
       assert.match(told, /^[-+:$*,_#%~(=][^]*\r\n$/);

@@ -45,7 +45,7 @@ import { someKey, someValue, someWrite } from '../../support/request-arbitraries
 import type { Target } from '../target.js';
 import { formatTarget, isError, isMalformed } from './formats.js';
 
-/** The reader of a journal throws nothing: it says how much is whole. */
+/** The journal reader never throws, but reports how much is intact. */
 const TORN = new Error('torn');
 const HASH = new SipKeyHash(SEED);
 
@@ -66,7 +66,7 @@ const someBatch = fc.record({
   writes: fc.array(someLoggedWrite, { maxLength: 5 }),
 });
 
-/** Everything a visitor is told, in its order and copied. */
+/** Records copies of all visitor calls, in order. */
 function tellings(bytes: Uint8Array): unknown[] {
   const told: unknown[] = [];
   const copy = (value: unknown): unknown => {
@@ -137,7 +137,7 @@ const STORE = ((): SegmentStore => {
 const FRAMES = [...cutSnapshot(STORE).frames()];
 const IMAGE = copyOfSegment(STORE.partition.table.get(1));
 
-/** Each frame behind its length as in a file. */
+/** Prefixes each frame with its length, as in a file. */
 const SNAPSHOT = concatBytes(FRAMES.flatMap((frame) => [lengthOf(frame), frame]));
 
 function lengthOf(frame: Uint8Array): Uint8Array {
@@ -155,14 +155,14 @@ function* framesIn(file: Uint8Array): Generator<Uint8Array> {
   }
 }
 
-/** Puts the checksum of a frame right, where it has one. */
+/** Repairs the checksum of a frame, if it has one. */
 function resealFrame(frame: Uint8Array): void {
   const end = (frame.length & -4) - 4;
   if (end < 4) return;
   new DataView(frame.buffer, frame.byteOffset).setInt32(end, hashBytes(frame.slice(0, end), end, 1), true);
 }
 
-/** A record of the data folder under its key; the checksum stands in front. */
+/** Creates a target for a record of the data directory, which starts with its checksum. */
 function recordTarget<T>(
   name: string,
   key: Uint8Array,
@@ -223,13 +223,13 @@ export const STORE_TARGETS: readonly Target[] = [
     refusal: isError('DATA_CORRUPT', 'WRONG_CLUSTER'),
   }),
   {
-    // Of open segments, which a learner is sent without a checksum.
+    // A learner receives open segments without a checksum.
     name: 'records of a segment',
     group: 'store',
     specimens: fc.constant(IMAGE.bytes),
     read: (bytes) => {
       const whole = bytes.slice(0, Math.min(bytes.length & -4, SMALL_LAYOUT.sizeBytes(1)));
-      // As the message that carries it is checked: no more bits than the segment has spans.
+      // The enclosing message checks that there are no more bits than the segment has spans.
       const live = IMAGE.live.slice(0, Math.ceil(whole.length / (SPAN_BYTES * 32)) * 4);
       const image = { ...IMAGE, bytes: whole, live, touched: live };
       if (!smallStore().partition.restoreSegment(image)) throw new MalformedBytes('the segment is not taken');

@@ -77,7 +77,7 @@ function checkSteps(steps: readonly FaultStep[]): void {
   for (const { atMs } of steps) assert.ok(Number.isFinite(atMs) && atMs >= 0 && atMs <= TIME_LIMIT_MS);
 }
 
-/** One flag of each kind; the text says of which. */
+/** One flag of each kind. The input selects the flag. */
 function planFrom(text: string): FaultStep[] {
   const [kind = '', ...rest] = text.split(' ');
   const none = { kill: [], restart: [], pause: [], cut: [] };

@@ -19,10 +19,10 @@ import { nodeIdentity } from '../../cluster/some-members.js';
 import { directoryOf, reportOf } from '../../support/directories.js';
 import { waitFor } from '../../support/wait-for.js';
 
-/** That the nodes know. */
+/** The members that the nodes know. */
 let newestVersion: number;
 
-/** A node that only listens and talks. */
+/** A node that has only the transport. */
 class Peer implements PeerHandler {
   readonly transport: GrpcPeerTransport;
   readonly received: PeerMessage[] = [];
@@ -31,7 +31,7 @@ class Peer implements PeerHandler {
   readonly unreachable: number[] = [];
   connections = 0;
   clusterVersion = 1;
-  /** Why it does not listen to others. */
+  /** Its reason for refusing peers. */
   refuses: DcacheError | undefined;
   joinAnswer: JoinAnswer = { type: 'ask-leader', controlAddress: undefined };
   readonly joinsToReplace: boolean[] = [];
@@ -215,7 +215,7 @@ describe.each([
       const { one, two } = await connectedPair();
       one.clusterVersion = version;
       const messages: ControlMessage[] = [
-        // Release 0.1.0 counts no places and loads, and knows neither zones nor dictionaries.
+        // Release 0.1.0 reports no positions, loads, zones or dictionaries.
         {
           type: 'heartbeat',
           heartbeat: {
@@ -259,7 +259,7 @@ describe.each([
     one.clusterVersion = version;
     one.transport.sendControl(2, { type: 'heartbeat', heartbeat: { ...FULL_HEARTBEAT, nodeId: 'no id' as NodeId } });
     await waitFor('it has ended', () => one.unreachable.includes(2));
-    // Of a link only the node that hears logs why.
+    // Only the receiving end of a link logs the reason.
     expect(one.refusals).toEqual(newestVersion < 5 ? ['n2: unreadable message: not a node id'] : []);
     expect(two.control).toEqual([]);
   });
@@ -421,7 +421,7 @@ test.each([true, false])('links are used where they get through (%s), else strea
   await once(proxy, 'listening');
   one.transport.setPeers([{ ...address, controlAddress: `127.0.0.1:${(proxy.address() as AddressInfo).port}` }]);
   await connected(one);
-  // More than a frame takes.
+  // This exceeds one frame.
   const sent = [1, 2, 3].map((byte) => append(new Uint8Array(40_000).fill(byte)));
   one.transport.send(sent);
   await waitFor('all have arrived', () => two.received.length === 3);

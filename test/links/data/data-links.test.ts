@@ -12,14 +12,14 @@ import { append, closeAll, FAST, LinkPeer, linkSelf, nodeId } from './link-peer.
 
 afterEach(closeAll);
 
-/** Does not connect again by itself as long as a test runs. */
+/** With this delay, a link does not reconnect during a test. */
 const PATIENT = { ...FAST, firstPauseMs: 600_000, longestPauseMs: 600_000 };
 
 function failedAttempts({ logger }: LinkPeer): number {
   return logger.records.filter(({ message }) => message === 'data link cannot be established').length;
 }
 
-/** n2 hears n1, and not the other way round. */
+/** n1 sends to n2, and not the reverse. */
 async function linkedPair(timings = FAST): Promise<{ a: LinkPeer; b: LinkPeer }> {
   const a = await LinkPeer.open(linkSelf('n1', 11));
   const b = await LinkPeer.open(linkSelf('n2', 22), timings);

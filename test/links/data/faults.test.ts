@@ -24,7 +24,7 @@ function withFlippedBit(frame: Uint8Array, bit: number): Uint8Array {
   return frame;
 }
 
-/** A peer played by hand that speaks to n1, which connects to it whenever a connection has ended. */
+/** Starts a fake peer that sends to n1. n1 reconnects to it whenever a connection closes. */
 class HandSpeaker {
   private readonly server: HandServer;
   private used = 0;
@@ -47,7 +47,7 @@ class HandSpeaker {
   }
 }
 
-/** A peer played by hand that hears n1: it has connected and greeted. */
+/** Returns a fake peer that receives from n1, after its handshake. */
 async function greeted(a: LinkPeer): Promise<HandEnd> {
   const end = HandEnd.dial(a.address);
   end.socket.write(handshakeFrame(linkSelf('n2', 22), N1));
@@ -214,7 +214,7 @@ describe('a peer that does not read', () => {
     return end;
   }
 
-  /** Sends a megabyte a turn until the link has no more room. */
+  /** Sends a megabyte per event-loop iteration until the link is full. */
   async function sendUntilGone(a: LinkPeer): Promise<number> {
     let largest = 0;
     for (let index = 1; a.links.connectedTo(N2) !== undefined; index++) {

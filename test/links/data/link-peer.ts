@@ -60,9 +60,9 @@ export class LinkPeer implements DataLinkHandler {
   readonly metrics = new MetricsRecorder();
   readonly logger = recordingLogger();
   readonly buffers = new PoisoningBufferPool();
-  /** What the handler was told, in order. */
+  /** The handler's events, in order. */
   readonly events: string[] = [];
-  /** Messages by call. */
+  /** The received messages, grouped by handler call. */
   readonly batches: (readonly DataMessage[])[] = [];
   private opening: SocketDataLinks | undefined;
 
@@ -130,7 +130,7 @@ function name({ nodeId: id, incarnation: life }: GroupMember): string {
   return `${id}/${life}`;
 }
 
-/** One end of a connection that a test plays by hand. */
+/** One end of a connection, driven by the test. */
 export class HandEnd {
   readonly socket: Socket;
   readonly frames: Frame[] = [];
@@ -140,7 +140,7 @@ export class HandEnd {
   constructor(socket: Socket) {
     this.socket = socket;
     socket.on('data', (piece) => this.frames.push(...this.reader.take(piece)));
-    socket.on('error', () => undefined); // a reset; `closed` tells
+    socket.on('error', () => undefined); // a reset, which `closed` reports
     socket.on('close', () => (this.closed = true));
     opened.push({ close: () => Promise.resolve(void socket.destroy()) });
   }
@@ -149,13 +149,13 @@ export class HandEnd {
     return new HandEnd(connect(Number(dataAddress.split(':')[1]), '127.0.0.1'));
   }
 
-  /** Types of the frames that came. */
+  /** The types of the received frames. */
   get types(): string[] {
     return this.frames.map(({ type }) => type);
   }
 }
 
-/** Takes connections to be played by hand. */
+/** Accepts connections for the test to drive. */
 export class HandServer {
   readonly ends: HandEnd[] = [];
   private readonly server: Server;

@@ -38,9 +38,9 @@ export async function closeNodes(): Promise<void> {
 }
 
 export class AskedNode {
-  /** In the order in which they were begun. */
+  /** The requests, in the order in which they started. */
   readonly asked: Asked[] = [];
-  /** Answers at once, if it is there. */
+  /** If it is set, it answers requests at once. */
   answer: ((request: KvRequest) => KvReply | undefined) | undefined;
   forwardingServer: ForwardingServer;
   private readonly cache = new FakeCache((request, timeoutMs, forwarded) =>
@@ -54,7 +54,10 @@ export class AskedNode {
     this.forwardingServer = new ForwardingServer(this.cache.service, NULL_LOGGER);
   }
 
-  /** @param tells others where its data port is: where it is, if left out; nodes of an older version tell nothing */
+  /**
+   * @param tells Returns the advertised address of the data port, by default the real one. Nodes of an older version
+   * advertise none.
+   */
   static async open(self = linkSelf('n2'), tells?: 'nothing' | { readonly address: string }): Promise<AskedNode> {
     const node = new AskedNode();
     node.cache.clusterId = linkSelf('n2').clusterId(); // its client port is always that of the cluster
@@ -77,7 +80,7 @@ export class AskedNode {
     return node;
   }
 
-  /** Of its client port. */
+  /** The address of its client port. */
   get address(): string {
     return `127.0.0.1:${this.port}`;
   }
@@ -86,7 +89,7 @@ export class AskedNode {
     return `127.0.0.1:${this.links?.port}`;
   }
 
-  /** As if its links had broken; it takes new ones. */
+  /** Closes its links as if they had broken. It still accepts new ones. */
   async breakLinks(): Promise<void> {
     const before = this.forwardingServer;
     this.forwardingServer = new ForwardingServer(this.cache.service, NULL_LOGGER);
@@ -105,12 +108,12 @@ export class AskedNode {
   }
 }
 
-/** The end that asks, as node n1 has it. */
+/** The forwarding end, on node n1. */
 export class Asker {
   readonly metrics = new MetricsRecorder();
   readonly logger = recordingLogger();
   readonly forwarder: LinkForwarder;
-  /** Time that has passed for it without anybody waiting. */
+  /** The virtual time that has passed. */
   skippedMs = 0;
 
   constructor(self = linkSelf('n1'), keepaliveMs = FAST.keepaliveMs) {
@@ -120,7 +123,7 @@ export class Asker {
     opened.push(this.forwarder);
   }
 
-  /** Requests so far, by the way they took. */
+  /** The requests so far, by transport. */
   by(way: 'link' | 'session'): number {
     return this.metrics.countersOf('forwardedRequests').find(({ labels }) => labels['way'] === way)?.value.total ?? 0;
   }

@@ -47,7 +47,7 @@ const key = Buffer.from('a');
 const GET: KvRequest = { type: 'get', key };
 const DELETE: KvRequest = { type: 'delete', key, condition: { type: 'always' } };
 
-/** A link that stands, or how it has ended. */
+/** Resolves with an open link, or with the reason why it closed. */
 async function dial(credentials: ClientCredentials = {}, clusterId = CLUSTER): Promise<RpcClient | LinkEnd> {
   let end: LinkEnd | undefined;
   const link = dialClientLink(address, {

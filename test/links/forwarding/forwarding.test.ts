@@ -26,7 +26,7 @@ const arrive = (node: AskedNode, count: number): Promise<void> =>
   waitFor(`${count} requests have arrived`, () => node.asked.length >= count);
 const setTo = (value: number): KvRequest => ({ ...SET, value: Uint8Array.of(value) });
 
-/** Asks until a request goes over a link. */
+/** Sends requests until one goes over a link. */
 async function link(asker: Asker, node: AskedNode): Promise<void> {
   const { answer } = node;
   node.answer = () => MISS;
@@ -161,7 +161,8 @@ describe('when the link breaks', () => {
     await node.breakLinks();
     const replies: Promise<KvReply>[] = [];
     await waitFor('there is a link again', () => {
-      replies.push(forward(asker.forwarder, node.address, GET, 30_000).catch(() => DONE)); // it may meet the end of the link
+      // the link may close meanwhile
+      replies.push(forward(asker.forwarder, node.address, GET, 30_000).catch(() => DONE));
       return asker.by('session') > before[0] && asker.by('link') > before[1] + 1;
     });
     for (const reply of await Promise.all(replies)) expect(reply).toEqual(DONE);
@@ -209,7 +210,7 @@ describe('a node that stops', () => {
     const { asker, node } = await linked();
     const outcomes: Promise<unknown>[] = [];
     const isOver = { ofLink: false };
-    // Load that goes on until the link has ended.
+    // The load continues until the link has closed.
     const load = (async () => {
       while (!isOver.ofLink) {
         if (asker.by('link') < 100_000) outcomes.push(failureOf(forward(asker.forwarder, node.address, SET, 30_000)));
@@ -219,7 +220,7 @@ describe('a node that stops', () => {
     await arrive(node, 50);
     const closed = node.forwardingServer.close(30_000);
     const accepted = node.asked.length;
-    node.answer = () => DONE; // by the session, from now on
+    node.answer = () => DONE; // the session owns it from now on
     for (const { resolve } of node.asked) resolve({ ...DONE, version: 2 });
     await closed;
     isOver.ofLink = true;
@@ -236,7 +237,7 @@ describe('a node that stops', () => {
 });
 
 describe('a misbehaving end', () => {
-  /** Greets as n2 and then does nothing. */
+  /** Completes the handshake as n2, and then stays silent. */
   async function deafNode(): Promise<{ hand: HandServer; node: AskedNode }> {
     const hand = await HandServer.open((end) => {
       end.socket.write(handshakeFrame(linkSelf('n2'), nodeId('n1'), 'forwarding'));

@@ -6,7 +6,7 @@ import { DcacheError, ERROR_CODES } from '../../../src/base/errors.js';
 import type { KvRequest } from '../../../src/store/requests.js';
 import { someReply, someRequest } from '../../support/request-arbitraries.js';
 
-/** Some for one partition only, as nodes ask each other. */
+/** Some requests are for one partition only, as between nodes. */
 const someForwarded = fc
   .tuple(someRequest, fc.option(fc.nat(16_383), { nil: undefined }))
   .map(([request, partition]): KvRequest => {

@@ -89,7 +89,7 @@ test('a subscriber at any node receives what is published at any other, in order
 test('a confirmed subscriber misses nothing, even at a node that has just returned', async () => {
   const { start } = await cluster(2);
   const a = await start(0);
-  // It is away, and nobody waits for it.
+  // The node is down, and the publisher does not wait for it.
   expect(await publish(a, 'before')).toBe(0);
   for (let round = 0; round < 5; round++) {
     const b = await start(1);

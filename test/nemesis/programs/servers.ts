@@ -15,11 +15,11 @@ import { RedisSocket } from '../../support/redis-socket.js';
 import { until } from '../../support/until.js';
 
 export interface Servers {
-  /** Of the processes that hold data. */
+  /** The names of the processes that hold data. */
   readonly names: readonly string[];
-  /** The one that decides writes, as soon as one does. */
+  /** Resolves with the primary, as soon as there is one. */
   leader(): Promise<string>;
-  /** Where the next connection goes. */
+  /** Returns the candidates for the next connection. */
   nextPort(): Promise<number>;
   processOf(name: string): NodeProcess;
   start(name: string): void;
@@ -100,7 +100,7 @@ async function ask(port: string, ...words: string[]): Promise<string> {
   return socket.ask(...words).finally(() => socket.close());
 }
 
-/** A load balancer: a connection goes to the first server that takes it, and ends with that one. */
+/** Starts a load balancer. A connection goes to the first server that accepts it, and closes with that server. */
 export async function balance(servers: Servers, port: number): Promise<Server> {
   const pass = async (client: Socket, triesLeft: number): Promise<void> => {
     const server = connect({ host: '127.0.0.1', port: await servers.nextPort(), noDelay: true });

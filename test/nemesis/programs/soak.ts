@@ -24,19 +24,19 @@ const COMMANDS = {
   rq: [process.env['PYTHON'] ?? 'python3', join(HERE, 'rq_jobs.py')],
 } as const;
 
-/** Of dcache, as docs/guides/queues.md has them. */
+/** dcache's flags, as in docs/guides/queues.md. */
 const FLAGS = { bullmq: [], celery: ['--redis-hang-up'], rq: ['--redis-hang-up'] } as const;
 
-/** Jobs are added no faster than in this time, so that there are five kills at least. */
+/** Adding the jobs takes at least this long, so that there are at least five kills. */
 const ADDING_SECONDS = 125;
 const WORKERS = 2;
 const KILL_EVERY_MS = 20_000;
 const DOWN_MS = 4_000;
-/** Which of the kills strikes all. */
+/** The number of the kill that hits all servers. */
 const KILL_OF_ALL = 3;
-/** This part of the jobs comes after the last kill, to show who still works. */
+/** This share of the jobs is added after the last kill, to show which workers still work. */
 const LAST_JOBS = 0.12;
-/** Without a job being added or worked. RQ leaves one for a minute that a worker may have taken. */
+/** The timeout without any job being added or processed. RQ waits a minute for a job that a worker may have taken. */
 const MAX_WAIT_MS = { bullmq: 40_000, celery: 40_000, rq: 100_000 } as const;
 const CHECK_INTERVAL_MS = 1_000;
 
@@ -46,7 +46,7 @@ export async function soak(
   out: (line: string) => void,
 ): Promise<number> {
   const codes: number[] = [];
-  // What was started ends with an exit of this process, not with its death by a signal.
+  // Child processes are stopped when this process exits, but not when a signal kills it.
   for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(EXIT_CODES.defect));
   for (const program of programs) {
     const [executable, file] = COMMANDS[program];

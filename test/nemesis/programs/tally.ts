@@ -4,23 +4,23 @@ import type { Verdict } from '../verdict.js';
 /** Jobs by their numbers. */
 export interface Notes {
   readonly acknowledged: readonly number[];
-  /** By worker. */
+  /** The processed jobs, by worker. */
   readonly worked: readonly (readonly number[])[];
   /** Those that the servers still have at the end. */
   readonly left: readonly number[];
-  /** The first that was added when all servers were back from the last kill. */
+  /** The first job that was added after all servers had recovered from the last kill. */
   readonly firstAfterKills: number;
 }
 
 export interface Tally {
   readonly acknowledged: number;
-  /** Of these, those that are neither worked nor there any more. */
+  /** The acknowledged jobs that were neither processed nor are still stored. */
   readonly lost: number;
-  /** Those that are there, and were not worked. */
+  /** The jobs that are still stored and were not processed. */
   readonly left: number;
-  /** How often a job was worked once more. */
+  /** The number of repeated executions. */
   readonly repeated: number;
-  /** Workers that have done none of the jobs which came after the last kill. */
+  /** The workers that processed none of the jobs added after the last kill. */
   readonly stoppedWorkers: number;
 }
 

@@ -25,7 +25,10 @@ export class Contention {
   private nextValue = 1;
   private done = 0;
 
-  /** Starts at once, on keys that no contention of another seed uses: a history begins with all of its keys missing. The clients are used in turn. */
+  /**
+   * Starts at once, and uses the clients round-robin. Each seed has its own keys, because a history begins with all
+   * keys missing.
+   */
   constructor(seed: number, first: DcacheClient, ...others: readonly DcacheClient[]) {
     this.seed = seed;
     this.lanes = Array.from({ length: LANES }, (_, i) =>
@@ -33,7 +36,10 @@ export class Contention {
     );
   }
 
-  /** Stops when so many operations are done, and fails unless the history is linearizable. @returns operations that were done. */
+  /**
+   * Stops after that many successful operations, and fails unless the history is linearizable.
+   * @returns The number of successful operations.
+   */
   async settle(least = 0): Promise<number> {
     await until(`${least} operations are done`, () => this.done >= least);
     this.stopped = true;

@@ -6,20 +6,20 @@
  */
 
 interface Account {
-  /** Number of the newest write that was sent; the next one is larger. */
+  /** The number of the newest write that was sent. */
   sent: number;
-  /** Number of the newest write that was acknowledged or seen by a read; at most `sent`, never smaller than before. */
+  /** The number of the newest write that was acknowledged or read. It is at most `sent`, and never decreases. */
   settled: number;
-  /** Numbers of writes that are definitely not done: nobody may see them. */
+  /** The numbers of the writes that were definitely not applied, which no read may return. */
   readonly refused: Set<number>;
-  /** No more writes: the outcome of the last one is unknown. */
+  /** Whether writing has stopped, because the outcome of the last write is unknown. */
   isClosed: boolean;
 }
 
 const FILLER = 'abcdefghijklmnopqrstuvwxyz'.repeat(60);
 
 export class Ledger {
-  /** What must not have happened, in words. */
+  /** Descriptions of the violations. */
   readonly violations: string[] = [];
   /** Writes that were acknowledged. */
   acknowledged = 0;
@@ -29,7 +29,10 @@ export class Ledger {
     return [...this.accounts.keys()];
   }
 
-  /** Begins a write. @returns its number, undefined when the key is closed. */
+  /**
+   * Starts a write.
+   * @returns Its number, or undefined if the key is closed.
+   */
   send(key: string): number | undefined {
     const account = this.accountOf(key);
     return account.isClosed ? undefined : ++account.sent;
@@ -49,7 +52,10 @@ export class Ledger {
     this.accountOf(key).isClosed = true;
   }
 
-  /** Begins a read. @returns how it ends: called with what was found. */
+  /**
+   * Starts a read.
+   * @returns The function to call with the result.
+   */
   read(key: string): (value: string | undefined) => void {
     const account = this.accountOf(key);
     const least = account.settled;
@@ -69,7 +75,7 @@ export class Ledger {
   }
 }
 
-/** The value that write `number` gives to a key: of many lengths, and different in every byte that matters. */
+/** Returns the value that write `number` gives to a key. Values differ in length and content. */
 export function valueOf(key: string, number: number): string {
   return `${number} ${key} ${FILLER.slice(number % 26, (number * 131) % FILLER.length)}`;
 }
@@ -78,7 +84,7 @@ function numberIn(value: string | undefined): number {
   return value === undefined ? 0 : Number.parseInt(value, 10);
 }
 
-/** Undefined when nothing speaks against it. */
+/** Returns the violation, or undefined if the read is valid. */
 function problemWith(key: string, value: string | undefined, least: number, account: Account): string | undefined {
   const number = numberIn(value);
   if (value !== undefined && value !== valueOf(key, number)) return `somebody else's bytes: ${value.slice(0, 60)}`;

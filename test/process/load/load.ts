@@ -8,10 +8,10 @@ import { rest } from './pace.js';
 const WRITERS = 8;
 const READERS = 4;
 const KEYS_PER_WRITER = 40;
-/** A reader that was refused at once does not ask again in the same breath. */
+/** A reader pauses for this long after an immediate refusal. */
 const PAUSE_MS = 5;
 
-/** What writers and readers ask: a client of the library, or another whose errors are DcacheErrors as well. */
+/** The client of the writers and readers: the library's, or another one that throws DcacheErrors too. */
 export interface LoadClient {
   set(key: string, value: string): Promise<unknown>;
   get(key: string): Promise<string | undefined>;
@@ -21,14 +21,17 @@ export class Load {
   readonly ledger = new Ledger();
   /** Requests that failed, as code and outcome, in the order in which they did. */
   readonly failures: string[] = [];
-  /** Between two requests of a lane, at least, ms. As fast as it goes would leave the nodes little of a small machine. */
+  /**
+   * The minimum pause between two requests of a lane, in ms. An unthrottled load would starve the nodes on a small
+   * machine.
+   */
   pauseMs = 12;
-  /** The present key of every place that a writer goes round; after an unknown outcome the place gets another one. */
+  /** The current key of each slot that a writer cycles through. After an unknown outcome, the slot gets a new key. */
   private readonly keys: string[];
   private stopped = false;
   private readonly lanes: Promise<void>[];
 
-  /** Starts at once. The clients are used in turn. */
+  /** Starts at once, and uses the clients round-robin. */
   constructor(first: LoadClient, ...others: readonly LoadClient[]) {
     this.keys = Array.from({ length: WRITERS * KEYS_PER_WRITER }, (_, place) => `key ${place}`);
     const clientOf = (i: number): LoadClient => others[i % (others.length + 1)] ?? first;
@@ -48,13 +51,16 @@ export class Load {
     await until(`${count} more writes are acknowledged`, () => this.acknowledged >= goal, { onFailure });
   }
 
-  /** Resolves when nothing is under way any more. */
+  /** Resolves when no request is in flight. */
   async stop(): Promise<void> {
     this.stopped = true;
     await Promise.all(this.lanes);
   }
 
-  /** Stops, reads every key through `client`, and fails if anything that was acknowledged is missing or anything else was false. */
+  /**
+   * Stops, reads every key through `client`, and fails if an acknowledged write is missing or any other violation
+   * occurred.
+   */
   async settle(client: LoadClient): Promise<void> {
     await this.stop();
     const { ledger } = this;

@@ -11,7 +11,7 @@ import { LIBRARY, SCRIPT } from './rows.js';
 
 /**
  * `events` is the sequence of keyspace events without `new`, and `new` lists the keys for which that event came.
- * `position of new` is the whole sequence. They are apart so that a known difference in one cannot hide another.
+ * `position of new` is the whole sequence. They are separate, so that a known difference in one cannot hide another.
  */
 export const ASPECTS = ['reply', 'contents', 'events', 'new', 'position of new'] as const;
 export type Aspect = (typeof ASPECTS)[number];

@@ -14,11 +14,11 @@ export function requestOf(line: string): Buffer {
   return request(...line.split(' ').map((word) => (word === "''" ? '' : word)));
 }
 
-/** The reply as the script has it: the expected text itself if the reply is one that it stands for. */
+/** Formats a reply as the script does. If it matches a pattern, it returns the expected text itself. */
 export function shown(reply: string, expected: string): string {
   const text = reply.replaceAll('\r\n', ' ').replace(/ $/, '');
   if (!expected.startsWith(':~') || !/^:\d+$/.test(text)) return text;
   const [time, wanted] = [Number(text.slice(1)), Number(expected.slice(2))];
-  // A part of what is left, or a minute of the calendar.
+  // The result depends on the remaining TTL or on the current minute.
   return Math.abs(time - wanted) <= Math.min(0.6 * wanted, 60_000) ? expected : text;
 }

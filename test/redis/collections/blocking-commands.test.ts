@@ -12,7 +12,7 @@ import { EmptyCache } from '../scripts/empty-cache.js';
 let port: FakeRedisPort;
 let worker: RedisSocket;
 let other: RedisSocket;
-/** Holds a request up, or has it fail. */
+/** Delays a request, or makes it fail. */
 let meddle: (request: KvRequest) => Promise<void> | undefined;
 
 beforeEach(async () => {

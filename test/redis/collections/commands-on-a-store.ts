@@ -8,7 +8,7 @@ import { EmptyCache } from '../scripts/empty-cache.js';
 export class CommandsOnAStore {
   readonly cache = new EmptyCache();
 
-  /** @returns the bytes of the reply, in Latin-1 */
+  /** @returns The bytes of the reply, in Latin-1. */
   run(words: readonly string[], protocol: Protocol = 2): string {
     const { store, engine, nowMs } = this.cache;
     const [name = '', ...args] = words.map((word) => Buffer.from(word, 'latin1'));
@@ -27,7 +27,7 @@ export class CommandsOnAStore {
     return Buffer.from((replies as readonly Uint8Array[])[0] ?? []).toString('latin1');
   }
 
-  /** Words with spaces between them; ends of lines as spaces. */
+  /** Takes a command as space-separated words, and returns the reply with spaces for line endings. */
   line(text: string, protocol: Protocol = 2): string {
     return this.run(text.split(' '), protocol).trimEnd().replaceAll('\r\n', ' ');
   }

@@ -19,7 +19,7 @@ let cache: EmptyCache;
 let port: FakeRedisPort;
 let client: RedisSocket;
 let asked: KvRequest[];
-/** Before each request; may throw. */
+/** Is called before each request, and may throw. */
 let meanwhile: () => void;
 
 beforeEach(async () => {
@@ -40,7 +40,7 @@ function useVersion(version: number): void {
   cache.clusterVersion = port.cache.clusterVersion = version;
 }
 
-/** All at once; ends of lines as spaces. */
+/** Sends all commands at once, and returns the replies with spaces for line endings. */
 async function lines(...all: readonly string[]): Promise<string[]> {
   client.send(Buffer.concat(all.map((line) => request(...line.split(' ')))));
   const replies: string[] = [];
@@ -48,7 +48,10 @@ async function lines(...all: readonly string[]): Promise<string[]> {
   return replies;
 }
 
-/** With 1,500 elements of a kilobyte. @param words `#` is the number of each */
+/**
+ * Adds 1,500 elements of a kilobyte.
+ * @param words `#` stands for the number of each element.
+ */
 async function fill(words: string): Promise<void> {
   await lines(
     ...Array.from({ length: 1_500 }, (_, i) => `${words.replace('#', `${i + 1}`)} ${`${i}`.padEnd(1_000, '.')}`),

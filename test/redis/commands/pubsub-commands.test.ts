@@ -61,7 +61,7 @@ test('a message is sent after the earlier writes of its connection', async () =>
   await listener.ask('SUBSCRIBE', 'news');
   writer.send('*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n*3\r\n$7\r\nPUBLISH\r\n$4\r\nnews\r\n$1\r\na\r\n');
   await waitFor('the write has arrived', () => answers.length === 1);
-  // Its own messages overtake nothing, and others do not wait for it.
+  // Its own messages overtake no reply, and other subscribers do not wait for it.
   const other = await port.connect();
   await other.ask('PUBLISH', 'news', 'first');
   expect(await listener.reply()).toContain('first');

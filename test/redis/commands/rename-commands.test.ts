@@ -19,7 +19,7 @@ let store: SegmentKvStore;
 let port: FakeRedisPort;
 let client: RedisSocket;
 let access: Access;
-/** Happens once, before the source is deleted. */
+/** Runs once, before the source is deleted. */
 let meanwhile: (() => void) | undefined;
 
 const set = (key: string, value: string): WriteRequest => ({
@@ -35,7 +35,7 @@ function deletesSource(request: KvRequest): boolean {
   return request.type === 'transaction' && request.requests.length === 1 && request.requests[0]?.type === 'delete';
 }
 
-/** Does nothing in one step. */
+/** Whether the cache refuses every atomic step. */
 function answer(request: KvRequest): KvReply {
   if (isScripted(request)) return { type: 'transaction', replies: [], encodedReply: encodeReplies('tooLarge') };
   if (deletesSource(request)) {

@@ -59,10 +59,10 @@ describe('a value', () => {
   });
 
   test('may be compressed', () => {
-    // "aaaaaaaaaa": one a, then nine bytes from one place before.
+    // "aaaaaaaaaa": one a, then nine bytes from a distance of one.
     expect(text(dumpOf(0, 0xc3, 5, 10, 0x00, 0x61, 0xe0, 0x00, 0x00))).toBe('aaaaaaaaaa');
     expect(text(dumpOf(0, 0xc3, 6, 8, 0x02, 0x61, 0x62, 0x63, 0x60, 0x02))).toBe('abcabcab');
-    // Long enough to be unpacked in several turns: one a, and 264 more with every three bytes.
+    // This takes several event-loop iterations to decompress: one a, and 264 more for every three bytes.
     const packed = [0x00, 0x61, ...Array.from({ length: 12_000 }, () => [0xe0, 0xff, 0x00]).flat()];
     const length = 1 + 12_000 * 264;
     const lengths = [packed.length, length].flatMap((n) => [0x80, n >>> 24, n >>> 16, n >>> 8, n]);
@@ -112,7 +112,7 @@ describe('sets, sorted sets and lists', () => {
     );
     return dumped.of === 'list' ? texts : texts.sort();
   };
-  /** From redis-server 7.0.15, by how that keeps them. */
+  /** Dumps from redis-server 7.0.15, by encoding. */
   const dumps = {
     intset: ['CxQEAAAAAwAAAP7///8BAAAAcBEBAAoAMFJ9+MwxHzs=', '-2', '1', '70000'],
     hashtable: ['AgPABQFiAWEKAOdLbBIqgNL6', '5', 'a', 'b'],

@@ -3,7 +3,10 @@ import { crc64 } from '../../../src/redis/dump/crc64.js';
 import { decodeDump, DumpError } from '../../../src/redis/dump/dump-format.js';
 import { CommandsOnAStore } from '../collections/commands-on-a-store.js';
 
-/** By Redis 7.0.15: four entries, of which `ann` has read three and acknowledged the first; the second is deleted. */
+/**
+ * A dump from Redis 7.0.15 with four entries. `ann` has read three and acknowledged the first, and the second is
+ * deleted.
+ */
 const OF_REDIS = Buffer.from(
   'EwEQAAAAAAAAAAEAAAAAAAAABUBUVAAAAB0AAwEBAQEBgWECAAECAQABAAEBAQQBAwEBAd/7AoN0d28EBAEAAQIB3/wCAgGBYgKBeAKBYwKBeQIIAQIB9P9n5c+LAQAACd/7AgQBBAH/A4EAAAGLz+VoAAABBQIABAEBZwMBAwIAAAAAAAAAAgAAAAAAAAAAr5a0q6IBAAABAAAAAAAAAAMAAAAAAAAAAa+WtKuiAQAAAQEDYW5ur5a0q6IBAAACAAAAAAAAAAIAAAAAAAAAAAAAAAAAAAADAAAAAAAAAAEKADbUgrwSdSj+',
   'base64',

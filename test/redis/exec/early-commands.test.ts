@@ -1,4 +1,4 @@
-/** Tests that no command takes a node that has not caught up for a node of an old cluster (I65). */
+/** Tests that no command mistakes a node that has not caught up for a node of an old cluster (I65). */
 import { afterEach, expect, test, vi } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { FIRST_CLUSTER_VERSION, NEWEST_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';

@@ -5,20 +5,20 @@ import { KeyOrder, type Touch } from '../../../src/redis/exec/key-order.js';
 
 interface Work {
   readonly id: number;
-  /** Undefined: all keys. */
+  /** Undefined stands for all keys. */
   readonly key: number | undefined;
   readonly touch: Touch;
   state: 'waits' | 'begun' | 'placed' | 'over';
 }
 
-/** Begins work in an order and ends it in another, and notes what went on. */
+/** Starts requests in one order, finishes them in another, and records what happened. */
 class Connection {
   readonly works: Work[] = [];
   readonly begun: Work[] = [];
   readonly broken: string[] = [];
   private readonly order = new KeyOrder();
 
-  /** @param placedAtOnce before `begin` returns, as a primary on the same node does */
+  /** @param placedAtOnce Whether writes are ordered before `begin` returns, as by a primary on the same node. */
   enter(key: Work['key'], touch: Touch, placedAtOnce = false): Work {
     const work: Work = { id: this.works.length, key, touch, state: 'waits' };
     this.works.push(work);
@@ -47,7 +47,7 @@ class Connection {
     else this.order.over(work.key, work.touch, wasPlaced);
   }
 
-  /** The rules: what came before `work` and what `work` would see or be seen by lets it begin. */
+  /** The reference rule: returns whether the earlier requests that conflict with `work` allow it to start. */
   private check(work: Work): void {
     for (const before of this.works.slice(0, work.id)) {
       const isInProgress = before.state === 'waits' || before.state === 'begun';
@@ -89,7 +89,7 @@ describe('under any schedule', () => {
       fc.property(fc.array(someStep, { maxLength: 60 }), (steps) => {
         const connection = new Connection();
         for (const step of steps) play(connection, step);
-        // The list grows while it is walked: each end lets others begin.
+        // The list grows during the iteration, because each completion lets other requests start.
         for (const work of connection.begun) connection.end(work);
         expect(connection.broken).toEqual([]);
         expect(connection.works.filter(({ state }) => state !== 'over')).toEqual([]);

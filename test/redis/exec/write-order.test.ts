@@ -160,7 +160,7 @@ class ReorderingPlane {
       if (!(error instanceof DcacheError)) throw error;
       return chosen.reject(error);
     }
-    // Only a primary on the same node reports that a write is placed.
+    // Only a primary on the same node reports that a write is ordered.
     const isLocal = this.lanes > 1 && this.laneOf(chosen.request) === 0;
     if (isLocal && isWrite(chosen.request) && reply.type !== 'rejected') chosen.onPlaced?.();
     this.answers.push(() => chosen.resolve(reply));

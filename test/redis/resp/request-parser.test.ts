@@ -12,7 +12,7 @@ interface Read {
   readonly error: string | undefined;
 }
 
-/** All requests in the pieces, and the error that ended them. */
+/** Returns all requests in the chunks, and the error that ended them. */
 function read(...pieces: readonly (string | Uint8Array)[]): Read {
   const parser = new RequestParser();
   const requests: string[][] = [];

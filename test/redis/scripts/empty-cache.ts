@@ -33,13 +33,13 @@ export interface Call {
   readonly args?: readonly string[];
   readonly protocol?: Protocol;
   readonly readsOnly?: boolean;
-  /** Where it may use more than it declares. */
+  /** The partition in which it may use undeclared keys. */
   readonly scope?: Partial<ScriptScope>;
 }
 
 const latin1 = (text: string): Buffer => Buffer.from(text, 'latin1');
 
-/** A script as a request, as clients of the Redis port make it. */
+/** Builds the request for a script, as the Redis port does. */
 export function scripted(
   text: string,
   { keys = [], args = [], protocol = 2, readsOnly = false, scope }: Call = {},
@@ -51,7 +51,7 @@ export function scripted(
   return { type: 'transaction', key, unchanged: [], requests, script: { program, readsOnly } };
 }
 
-/** Reads `k`, is busy for several turns, and adds one. */
+/** Reads `k`, is busy for several event-loop iterations, and increments it. */
 export function longIncrement(): ScriptedTransaction {
   const text =
     "local old = redis.call('GET', KEYS[1]) or 0 for i = 1, 500000 do end redis.call('SET', KEYS[1], old + 1) return old + 1";
@@ -59,7 +59,7 @@ export function longIncrement(): ScriptedTransaction {
   return { ...request, script: { program: asLongProgram(request.script.program), readsOnly: false } };
 }
 
-/** What a script was answered, as text. */
+/** The reply of a script, as text. */
 export function toldBy(reply: KvReply | undefined): string {
   return reply?.type === 'transaction' ? Buffer.from(reply.encodedReply ?? []).toString('latin1') : `${reply?.type}`;
 }
@@ -77,9 +77,9 @@ export class EmptyCache {
   readonly engine: ScriptRunner;
   nowMs = 1_000_000;
   clusterVersion = NEWEST_CLUSTER_VERSION;
-  /** That scripts have made which run in turns. */
+  /** The number of pauses that time-sliced scripts have made. */
   pauses = 0;
-  /** Whether keys that a script builds lie with those that it declares. */
+  /** Whether keys that a script builds are in the partition of its declared keys. */
   isHere: (key: Uint8Array) => boolean = () => true;
 
   constructor(bounds?: Bounds, watch = new KeyWatch()) {
@@ -98,13 +98,13 @@ export class EmptyCache {
     this.engine.clusterVersion = () => this.clusterVersion;
   }
 
-  /** Runs a script, carries out what has come of it, and returns what it was answered. */
+  /** Runs a script, applies its effects, and returns its reply. */
   run(text: string, call: Call = {}): string {
     const { encodedReply } = this.carryOut(scripted(text, call));
     return Buffer.from(encodedReply).toString('latin1');
   }
 
-  /** As the node does that leads the keys. */
+  /** Runs a script as the primary of its keys does. */
   answer(request: KvRequest): KvReply {
     if (isScripted(request))
       return { type: 'transaction', replies: [], encodedReply: this.carryOut(request).encodedReply };

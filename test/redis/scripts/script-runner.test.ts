@@ -210,7 +210,7 @@ test('a script that would take long to compile is refused', () => {
   expect(cache.run(`return 1 --${' '.repeat(64 * 1024)}`)).toMatch(
     /^-ERR the script has \d+ bytes, at most 65536 are allowed/,
   );
-  // What is kept of others makes room for the next.
+  // Other cached scripts are evicted for the next one.
   for (let i = 0; i < 20; i++) expect(cache.run(`return ${i} --${' '.repeat(60_000)}`)).toBe(`:${i}\r\n`);
 });
 
@@ -240,7 +240,7 @@ test('scripts share no state', () => {
 
 test('older nodes do not run the commands of a transaction as a script, and report what to do', () => {
   const program = encodeCommands({ watched: [], commands: [[Buffer.from('PING')]], protocol: 2 });
-  // How they read it.
+  // This is how they parse it.
   program[0] = 2;
   const { encodedReply } = new EmptyCache().engine.run({ program, readsOnly: false }, []);
   expect(Buffer.from(encodedReply).toString()).toContain('#!upgrade-all-nodes-first');

@@ -2,8 +2,8 @@ import { PACKING_SCRIPTS } from './packing-scripts.js';
 import replies from './some-replies.json' with { type: 'json' };
 
 /**
- * Scripts that anybody may run, on keys of an empty cache: `a` and `b` are declared, and `x`, `10` and `\xff` are arguments. What Redis 7.0.15
- * answers is in some-replies.json.
+ * Scripts that need no special permissions, for an empty cache. `a` and `b` are the declared keys, and `x`, `10` and
+ * `\xff` are the arguments. some-replies.json has the replies of Redis 7.0.15.
  */
 export const SOME_SCRIPTS: readonly string[] = [
   // Replies

@@ -41,7 +41,7 @@ afterEach(() => port.close());
 const send = (...lines: string[]): void => client.send(Buffer.concat(lines.map((line) => request(...line.split(' ')))));
 const arrived = (count: number): Promise<void> =>
   waitFor(`${count} requests have arrived`, () => asked.length >= count);
-/** Types and keys of what the cache has been asked so far. */
+/** Returns the types and keys of the requests so far. */
 const askedFor = (): string[] =>
   asked.map(({ request: one }) => ('key' in one ? `${one.type} ${Buffer.from(one.key).toString()}` : one.type));
 
@@ -224,12 +224,12 @@ describe('memory', () => {
     const announced = [await port.connect(), await port.connect(), await port.connect()];
     for (const other of announced) {
       other.send('*3\r\n$3\r\nSET\r\n$5\r\nlarge\r\n$67000000\r\nx');
-      // Answered: what was sent before it has been read.
+      // The reply proves that the earlier requests have been read.
       await (await port.connect()).ask('PING');
     }
     client.send(request('SET', 'a', 'x'.repeat(200_000)));
     await waitFor('the value has arrived', () => asked.length === 1);
-    // The server did not have to make room by disconnecting the stalled clients.
+    // The server did not have to free memory by disconnecting the stalled clients.
     await (await port.connect()).ask('PING');
     expect(announced.map(({ socket }) => socket.readyState)).toEqual(['open', 'open', 'open']);
   });

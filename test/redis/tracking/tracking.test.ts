@@ -10,7 +10,7 @@ let access: Access;
 let port: FakeRedisPort;
 let reader: RedisSocket;
 let writer: RedisSocket;
-/** What happens while the answer to a get is on its way. */
+/** Runs while the reply to a get is in flight. */
 let meanwhile: (() => Promise<unknown>) | undefined;
 
 beforeEach(async () => {
@@ -27,7 +27,7 @@ beforeEach(async () => {
 
 afterEach(() => port.close());
 
-/** Sends the lines in a pipeline. Returns all that has come until they are answered, without lengths and OKs. */
+/** Sends the lines as a pipeline, and returns everything received until they are answered, without lengths and OKs. */
 async function say(socket: RedisSocket, ...lines: string[]): Promise<string> {
   const words: string[] = [];
   for (const sent of [lines, []]) {

@@ -27,7 +27,10 @@ export class GroupAtRest {
     this.deps = deps;
   }
 
-  /** Nothing is left to be done. @param group as the newest map has it */
+  /**
+   * Returns whether no work is left.
+   * @param group The group according to the newest map.
+   */
   isReached(group: Group): boolean {
     const { k, nodes, links } = this.deps;
     if (group.inSync.length < nodes.all.length || group.joining.length > 0) return false;
@@ -43,7 +46,10 @@ export class GroupAtRest {
     return links.isQuiet;
   }
 
-  /** Throws when something of it does not hold. @param nowMs what has ended by then is no value any more */
+  /**
+   * Throws if an invariant does not hold.
+   * @param nowMs Values that have expired by then are ignored.
+   */
   check(nowMs: number): void {
     const { k, nodes } = this.deps;
     for (let position = 0; position < k; position++) {
@@ -74,7 +80,7 @@ export class GroupAtRest {
     }
   }
 
-  /** I8: a parity shard is the code of what it records, and everything sealed is recorded once nothing is owed. */
+  /** Checks I8: a parity shard encodes what it records, and records every sealed segment once none is missing. */
   private checkShards({ nodeId, replica }: GroupNode): void {
     const { parity } = replica ?? {};
     if (parity === undefined) return;
@@ -91,7 +97,7 @@ export class GroupAtRest {
     }
   }
 
-  /** What the primaries have sealed: bytes by position, by the number that they share. */
+  /** The bytes that the primaries have sealed, by segment number and position. */
   private sealedStripes(): ReadonlyMap<number, ReadonlyMap<number, Uint8Array>> {
     const { k, nodes, rebuilds } = this.deps;
     const stripes = new Map<number, Map<number, Uint8Array>>();

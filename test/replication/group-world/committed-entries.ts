@@ -17,7 +17,7 @@ export class CommittedEntries {
     this.k = k;
   }
 
-  /** @param group as the primary's map has it */
+  /** @param group The group according to the primary's map. */
   onCommitted(position: number, index: number, primary: GroupNode, group: Group | undefined): void {
     const log = primary.replica?.state(position)?.log;
     for (let at = log?.firstIndex ?? 1; at <= index; at++) {
@@ -30,7 +30,7 @@ export class CommittedEntries {
     if (group !== undefined) this.checkHeld(position, index, group);
   }
 
-  /** I6: by every member of the configuration, as far as it lives. */
+  /** Checks I6: every live member of the configuration has the entry. */
   private checkHeld(position: number, index: number, group: Group): void {
     const committed = this.committed.get(`${position} ${index}`);
     if (committed === undefined) return;

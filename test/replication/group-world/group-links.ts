@@ -12,7 +12,7 @@ import type { GroupNode } from './group-nodes.js';
 interface Link {
   readonly queue: DataMessage[];
   up: boolean;
-  /** Nothing arrives before this step, though the connection stands. */
+  /** Nothing arrives before this step, although the connection is open. */
   stalledUntil: number;
 }
 
@@ -29,19 +29,19 @@ export interface GroupLinksDeps {
   readonly nodes: readonly GroupNode[];
   readonly prng: Prng;
   readonly nowMs: () => number;
-  /** Steps of the world so far: how long a stall takes is counted in them. */
+  /** The number of world steps so far, in which stalls are measured. */
   readonly steps: () => number;
-  /** The node has been told something: its effects are to be carried out. */
+  /** Called when the node has received an event, so that its effects are executed. */
   onTold(node: GroupNode): void;
-  /** `to` has just taken the message; its effects are to be carried out. */
+  /** Called when `to` has received the message, so that its effects are executed. */
   onDelivered(from: GroupMember, to: GroupNode, message: DataMessage): void;
 }
 
 export class GroupLinks {
-  /** Connections that broke for no reason of the nodes'. */
+  /** The number of connections that were broken at random. */
   resets = 0;
   private readonly deps: GroupLinksDeps;
-  /** Of all nodes, in a fixed order. They are looked at for every message. */
+  /** All links, in a fixed order. They are scanned for every message. */
   private readonly all: readonly Pair[];
 
   constructor(deps: GroupLinksDeps) {
@@ -55,18 +55,18 @@ export class GroupLinks {
     this.all = nodes.flatMap((from) => nodes.filter((to) => to !== from).map((to) => linkTo(from, to)));
   }
 
-  /** Nothing is under way. */
+  /** Whether no message is in flight. */
   get isQuiet(): boolean {
     return this.all.every(({ link }) => link.queue.length === 0);
   }
 
-  /** Lost if there is no connection. */
+  /** The message is lost if there is no connection. */
   send(from: GroupNode, to: GroupNode, message: DataMessage): void {
     const link = this.link(from, to);
     if (link.up) link.queue.push(copyOfBulk(message));
   }
 
-  /** One message arrives, of any link that has some. False if none has. */
+  /** Delivers one message from a random link. Returns false if there is none. */
   deliverOne(): boolean {
     const { prng, steps, nowMs } = this.deps;
     const now = steps();
@@ -91,14 +91,14 @@ export class GroupLinks {
     if (broken.length > 0) this.connect(this.deps.prng.pick(broken));
   }
 
-  /** A replica that has just come to be is told of the connections that its node has already. */
+  /** Notifies a new replica of its node's existing connections. */
   introduce(node: GroupNode): void {
     for (const { from, to, link } of this.all) {
       if (from === node && to.self !== undefined && link.up) node.replica?.onConnected(to.self);
     }
   }
 
-  /** As TCP does when a peer or the path to it is held up: all of it comes later. */
+  /** Delays all messages of a link, as TCP does when a peer or its path stalls. */
   stallSome(): void {
     const { prng, steps } = this.deps;
     const pairs = this.pairs();
@@ -119,7 +119,7 @@ export class GroupLinks {
     this.reset(from, to);
   }
 
-  /** To and from every other node. */
+  /** Breaks the connections to and from every other node. */
   resetAllOf(node: GroupNode): void {
     for (const peer of this.deps.nodes) {
       if (peer === node) continue;
@@ -134,7 +134,7 @@ export class GroupLinks {
     return pair.link;
   }
 
-  /** Between nodes that are up. */
+  /** Connects all nodes that are up. */
   private pairs(): Pair[] {
     return this.all.filter(isUp);
   }

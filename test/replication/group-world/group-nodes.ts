@@ -18,18 +18,18 @@ import { type Effect, recordingPort } from '../recording-port.js';
 /** So small that a few hundred writes seal, clean and release. */
 export const LAYOUT = new SegmentLayout([{ count: 0xffff, bytes: 4096 }]);
 const MAX_KEY_BYTES = 100;
-/** Of so many questions for room, one finds none while memory is fitful. */
+/** While memory is unreliable, one in this many checks finds none free. */
 const ROOM_ONE_IN = 10;
 
 export interface GroupNode {
   readonly nodeId: NodeId;
   /** Undefined while it is down. */
   self: GroupMember | undefined;
-  /** Undefined until this life has applied the map that creates the group. */
+  /** It is undefined until this incarnation has applied the map that creates the group. */
   replica: GroupReplica | undefined;
   /** How many maps it has applied. */
   mapIndex: number;
-  /** What its replica has asked for, and the world has not carried out yet. */
+  /** The effects of its replica that the world has not executed yet. */
   effects: Effect[];
 }
 
@@ -38,21 +38,21 @@ export interface GroupNodesDeps {
   readonly m: number;
   readonly codec: ErasureCodec;
   readonly prng: Prng;
-  /** Of the numbers that decide on room: a stream of its own, since nodes draw from it inside their steps. */
+  /** The seed for the memory checks. They have their own random stream, since nodes draw from it within their steps. */
   readonly roomSeed: number;
 }
 
 export class GroupNodes {
   /** Data holders first, in the order of the map that creates the group. */
   readonly all: readonly GroupNode[];
-  /** Whether memory is short for a moment now and then. */
+  /** Whether memory is occasionally low for a moment. */
   isRoomFitful = false;
   private readonly deps: GroupNodesDeps;
   private readonly roomPrng: Prng;
-  /** Of the last life that has begun, of any node. */
+  /** The number of the newest incarnation of any node. */
   private incarnations = 0;
 
-  /** All are up. */
+  /** Starts all nodes. */
   constructor(deps: GroupNodesDeps) {
     this.deps = deps;
     this.roomPrng = new Prng(deps.roomSeed);
@@ -73,37 +73,37 @@ export class GroupNodes {
     return node;
   }
 
-  /** The node whose process is in this very life. */
+  /** Returns the node that runs exactly this incarnation. */
   living(member: GroupMember): GroupNode | undefined {
     return this.all.find(({ self }) => self !== undefined && sameMember(self, member));
   }
 
-  /** Whoever serves the partition, by its own account; any of them if several believe that they do. */
+  /** Returns the node that considers itself the primary of the partition, or any one if there are several. */
   serving(position: number): GroupNode | undefined {
     const first = this.deps.prng.below(this.all.length);
     const inTurn = [...this.all.slice(first), ...this.all.slice(0, first)];
     return inTurn.find(({ replica }) => replica?.primary(position)?.serving === true);
   }
 
-  /** A new life, of a node that is down. */
+  /** Starts a new incarnation of a node that is down. */
   start(node: GroupNode): void {
     assert(node.self === undefined, 'one life at a time');
     node.self = { nodeId: node.nodeId, incarnation: ++this.incarnations as Incarnation };
     node.mapIndex = 0;
   }
 
-  /** Every node that is down. */
+  /** Restarts every node that is down. */
   startAll(): void {
     for (const node of this.all) if (node.self === undefined) this.start(node);
   }
 
-  /** With all that it held. */
+  /** Kills a node, which loses all its data. */
   die(node: GroupNode): void {
     node.self = undefined;
     node.replica = undefined;
   }
 
-  /** The first map that names the group has come to `self`, which holds nothing. */
+  /** Creates an empty replica for `self`, when it gets the first map with the group. */
   newReplica(self: GroupMember, group: Group, effects: Effect[]): GroupReplica {
     const { k, m, codec } = this.deps;
     const hash = new SipKeyHash({ low: 1, high: 2 });

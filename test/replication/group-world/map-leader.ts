@@ -20,7 +20,7 @@ export class MapLeader {
   readonly maps: ClusterMap[] = [EMPTY_MAP];
   private readonly nodes: GroupNodes;
 
-  /** Creates the group, of all nodes. */
+  /** Creates the group from all nodes. */
   constructor(nodes: GroupNodes, k: number, m: number) {
     this.nodes = nodes;
     this.command({
@@ -32,14 +32,14 @@ export class MapLeader {
     });
   }
 
-  /** As the newest map has it. */
+  /** The group according to the newest map. */
   get group(): Group {
     const group = this.map.groups[0];
     if (group === undefined) assert(false, 'there is a group');
     return group;
   }
 
-  /** One change of the map, if there is reason for any. */
+  /** Makes one change to the map, if any is due. */
   plan(nowMs: number): void {
     if (this.removeDead() || this.letJoin(nowMs) || this.stopJoiningOfDead()) return;
     this.promoteComplete(nowMs);
@@ -50,7 +50,7 @@ export class MapLeader {
     this.command({ type: 'remove', group: id, epoch, member });
   }
 
-  /** As a new leader of the map does that knows of nothing. */
+  /** Restarts the learners, as a new Raft leader without any state does. */
   renew(): void {
     const { id, epoch } = this.group;
     this.command({ type: 'renew', group: id, epoch });
@@ -71,7 +71,7 @@ export class MapLeader {
     return dead !== undefined;
   }
 
-  /** Whoever is up and no member learns, anew if its attempt is broken. */
+  /** Makes every running non-member a learner, and restarts a failed attempt. */
   private letJoin(nowMs: number): boolean {
     const { id, epoch, inSync, joining } = this.group;
     const reports = this.nodes.all.flatMap(({ replica }) => replica?.report(nowMs) ?? []);
@@ -96,7 +96,7 @@ export class MapLeader {
     return true;
   }
 
-  /** The first learner of which all that have to have declared that it holds everything. */
+  /** Promotes the first learner that all responsible primaries have declared complete. */
   private promoteComplete(nowMs: number): void {
     const { id, epoch, joining } = this.group;
     const declarations: AttributedDeclaration[] = this.nodes.all.flatMap(({ self, replica }) =>

@@ -21,7 +21,7 @@ export class Mishaps {
   readonly counts = {
     /** Nodes that crashed. */
     failovers: 0,
-    /** Members that were taken out and kept their memory. */
+    /** The number of members that were removed and kept their memory. */
     outings: 0,
     shardResets: 0,
   };
@@ -49,7 +49,10 @@ export class Mishaps {
     this.takeOut(shardPosition);
   }
 
-  /** As a scrub does that has found a shard wrong; or an acting primary, of which some owe nothing after that. */
+  /**
+   * Resets parity shards, as a scrub does when it finds corruption. On an acting primary, some of them miss no segment
+   * afterwards.
+   */
   resetSomeShard(): void {
     const { k, prng, nodes, leader } = this.deps;
     const node = prng.pick(nodes.all);
@@ -62,7 +65,10 @@ export class Mishaps {
     node.replica.resetShard(prng.pick(numbers));
   }
 
-  /** Not if too much would be lost. @param shardPosition from 0 */
+  /**
+   * Crashes a node, unless that would exceed the fault tolerance.
+   * @param shardPosition From 0.
+   */
   crash(shardPosition: number): void {
     const { nodes, links } = this.deps;
     const node = nodes.at(shardPosition);
@@ -72,14 +78,14 @@ export class Mishaps {
     nodes.die(node);
   }
 
-  /** All connections of a node break, and can be made anew at once. */
+  /** Breaks all connections of a node. They can be reopened at once. */
   resetLinksOf(shardPosition: number): void {
     this.deps.links.resetAllOf(this.deps.nodes.at(shardPosition));
   }
 
   /**
-   * As a node that was paused, or cut off for a while, is taken out: it comes back with its memory. A primary lets go first. False if
-   * that cannot be done now.
+   * Removes a node as if it had been paused or partitioned, so that it returns with its memory. A primary steps down
+   * first. Returns false if that is not possible now.
    */
   takeOut(shardPosition: number): boolean {
     const { k, nodes, leader } = this.deps;
@@ -97,7 +103,9 @@ export class Mishaps {
     return true;
   }
 
-  /** A bit flips in each segment in this state that node `shardPosition` has raw of `position`. Returns them. */
+  /**
+   * Flips a bit in each raw segment of `position` in this state on node `shardPosition`, and returns those segments.
+   */
   flipBits(shardPosition: number, position: number, wanted: 'open' | 'sealed'): readonly Segment[] {
     const { prng, nodes } = this.deps;
     const segments = [...(nodes.at(shardPosition).replica?.state(position)?.store.table.all() ?? [])];
@@ -109,7 +117,10 @@ export class Mishaps {
     return flipped;
   }
 
-  /** Never more than m memories. Whoever owes segments to its shards counts as lost: the two come to the same for a stripe. */
+  /**
+   * At most m nodes may lose their data. A node whose shards miss segments counts as lost, since the effect on a stripe
+   * is the same.
+   */
   private mayLose(node: GroupNode): boolean {
     const { k, nodes, leader } = this.deps;
     const left = leader.group.inSync.filter((member) => {

@@ -5,7 +5,7 @@
  */
 import type { Primary } from '../../../src/replication/primary.js';
 
-/** Undefined: no value. */
+/** Undefined stands for a missing key. */
 type Value = string | undefined;
 
 export interface WriteUnderWay {
@@ -14,7 +14,7 @@ export interface WriteUnderWay {
   readonly key: string;
   /** Undefined for a delete. */
   readonly value: Value;
-  /** Whose promise it is: ended by the end of this office, with an unknown outcome. */
+  /** The primary that accepted the write. If it steps down first, the outcome is unknown. */
   readonly by: Primary;
 }
 
@@ -22,7 +22,7 @@ export class PromisedValues {
   /** Writes that have been acknowledged. */
   acknowledged = 0;
   private inProgress: WriteUnderWay[] = [];
-  /** What may be there, by position and key. */
+  /** The possible values, by position and key. */
   private readonly expected = new Map<number, Map<string, Set<Value>>>();
 
   onWritten(write: WriteUnderWay): void {
@@ -34,21 +34,21 @@ export class PromisedValues {
     keys.set(key, outcomes.add(value));
   }
 
-  /** Everything up to `index` is committed: `by` acknowledges what it has decided of that. */
+  /** Acknowledges the writes of `by` up to the committed `index`. */
   onCommitted(position: number, index: number, by: Primary | undefined): void {
     const isOver = (write: WriteUnderWay): boolean =>
       write.position === position && write.index <= index && write.by === by;
     const over = this.inProgress.filter(isOver);
     this.acknowledged += over.length;
     this.inProgress = this.inProgress.filter((write) => !isOver(write));
-    // In the order of the log: only the last value, and what is still under way, can be there.
+    // In log order, the key can hold only the last acknowledged value or one that is still in flight.
     for (const { key, value } of over) {
       const later = this.inProgress.filter((write) => write.by === by && write.key === key);
       this.expected.get(position)?.set(key, new Set([value, ...later.map((write) => write.value)]));
     }
   }
 
-  /** The keys of a partition that have been written, and what each may be. */
+  /** Returns the written keys of a partition, with their possible values. */
   of(position: number): Iterable<readonly [string, ReadonlySet<Value>]> {
     return this.expected.get(position) ?? [];
   }

@@ -7,7 +7,7 @@ import type { GroupMember } from '../../../src/cluster/map/cluster-map.js';
 import type { Append, AppendReply, DataMessage } from '../../../src/replication/messages.js';
 import type { GroupNode, GroupNodes } from './group-nodes.js';
 
-/** A message that arrived, and between which process lives. */
+/** A delivered message, with the incarnations of its sender and receiver. */
 interface Delivered {
   readonly from: GroupMember;
   readonly to: GroupMember;
@@ -33,19 +33,21 @@ export class RepeatedMessages {
     else this.delivered[this.prng.below(DELIVERED_KEPT)] = delivered;
   }
 
-  /** Returns who has got something once more, and whose effects are to be carried out. */
+  /** Redelivers a message, and returns the receiver, whose effects must be executed. */
   deliverAgain(nowMs: number): GroupNode | undefined {
     if (this.delivered.length === 0) return undefined;
     const tempting = this.delivered.filter((delivered) => this.isTempting(delivered));
     const { from, to, message } = this.prng.pick(tempting.length > 0 ? tempting : this.delivered);
     const receiver = this.nodes.living(to);
-    // What breaks a learner's stream costs it the attempt, and would keep it from ever arriving.
+    // A message that breaks a learner's stream aborts its attempt, and would keep it from ever completing.
     if (this.nodes.living(from) === undefined || receiver === undefined || message.joinIndex > 0) return undefined;
     receiver.replica?.onMessage(from, structuredClone(message), nowMs);
     return receiver;
   }
 
-  /** Of an earlier epoch, and about what is not committed yet at its receiver: it must not be counted, or taken. */
+  /**
+   * Selects messages of an earlier epoch about entries that the receiver has not committed. They must have no effect.
+   */
   private isTempting({ to, message }: Delivered): boolean {
     if (message.joinIndex > 0) return false;
     const replica = this.nodes.living(to)?.replica;

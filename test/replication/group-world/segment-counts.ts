@@ -8,10 +8,10 @@ export class SegmentCounts {
     /** Segments that learners had already, raw and folded. */
     keptRaw: 0,
     keptFolded: 0,
-    /** Segments that came to a process life which had taken the same bytes in before. */
+    /** The number of segments that were sent again to an incarnation that had already received them. */
     sentAgain: 0,
   };
-  /** By process life, position, number and checksum. */
+  /** The received segments, by incarnation, position, number and checksum. */
   private readonly takenIn = new Set<string>();
 
   onDelivered(to: GroupMember, message: DataMessage): void {

@@ -29,7 +29,7 @@ export class SegmentRebuilds {
     this.k = k;
   }
 
-  /** Brings the segment back into the node's store. False if that cannot be done now. */
+  /** Restores the segment to the node's store. Returns false if that is not possible now. */
   rebuild(node: GroupNode, position: number, number: number): boolean {
     const store = node.replica?.state(position)?.store;
     const segment = store?.table.maybe(number);
@@ -41,7 +41,7 @@ export class SegmentRebuilds {
     return true;
   }
 
-  /** Brings all segments back in which the key might lie. False if that cannot be done now. */
+  /** Restores all segments that may contain the key. Returns false if that is not possible now. */
   rebuildFor(node: GroupNode, position: number, key: Uint8Array): boolean {
     const store = node.replica?.state(position)?.store;
     if (store === undefined) return false;
@@ -53,7 +53,7 @@ export class SegmentRebuilds {
     return false;
   }
 
-  /** Every node that owes something folds one segment in, if anybody has what is needed for it. */
+  /** Lets every node with missing contributions fold one segment in, if the needed shards are available. */
   refoldSome(): void {
     for (const { replica } of this.nodes.all) {
       const { parity } = replica ?? {};
@@ -68,7 +68,10 @@ export class SegmentRebuilds {
     }
   }
 
-  /** The segment in the size of its shard, from what anybody has, members in sync first; undefined if that is too little. */
+  /**
+   * Rebuilds the segment at the size of its shard, preferring in-sync members. Returns undefined if too few shards are
+   * available.
+   */
   private obtain(position: number, number: number, checksum: number): Uint8Array | undefined {
     const replicas = this.nodes.all.flatMap(({ replica }) => replica ?? []);
     const shards = [...replicas]
@@ -99,7 +102,10 @@ export class SegmentRebuilds {
   }
 }
 
-/** The segment of `position` that `named` means, in the size of its shard; null if nobody has given it. */
+/**
+ * Returns the segment of `position` that `named` identifies, at the size of its shard, or null if no node has provided
+ * it.
+ */
 function heldOf(
   position: number,
   named: readonly Contribution[],

@@ -37,9 +37,9 @@ test('afterwards, nodes with capacity get some, and the rest wait', () => {
   };
   expect(heirs(withRoom(4, 3), withRoom(5, 3))).toEqual({ nodes: ['n4', 'n5'], withoutRoom: 0 });
   expect(heirs(withRoom(4, 1), withRoom(5, 0))).toEqual({ nodes: ['n4'], withoutRoom: 2 });
-  // It says that what it has does not fit.
+  // It reports that its data does not fit.
   const paused = reportOf(4, 'ecc', { ecc: eccOf(4, { mostPlaces: 3, refillPauseMs: 900 }) });
   expect(heirs(paused)).toEqual({ nodes: [], withoutRoom: 3 });
-  // Nobody is outside the groups: that is no lack of room.
+  // Every node is in the groups, so capacity is not the problem.
   expect(heirs()).toEqual({ nodes: [], withoutRoom: 0 });
 });

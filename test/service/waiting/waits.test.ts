@@ -36,7 +36,7 @@ class FakeNode {
     this.topology.maybePublish();
   }
 
-  /** @param instead of taking an element that is there */
+  /** @param instead Runs instead of popping an available element. */
   async wait(name: string, instead?: () => Promise<Finding<string>> | undefined): Promise<Wait<string>> {
     const take = async (): Promise<Finding<string>> => {
       looks++;

@@ -127,7 +127,7 @@ export const RAFT_SCENARIOS: Record<string, Scenario> = {
       await sim.pass();
       const peer = sim.world.nodes.find((other) => other !== node && other !== sim.leader);
       assert(peer !== undefined, 'there is a third node');
-      // The greeting of the moved node is lost, and the peer learns the address from the log before it is repeated.
+      // The handshake of the moved node is lost, and the peer learns the address from the log before it is repeated.
       sim.world.network.cut(node.host, peer.host);
       incarnationByNode(peer).controlThread.pause();
       node.start();

@@ -9,18 +9,18 @@ import type { DataMessage } from '../../../src/replication/messages.js';
 import type { DataNet } from './data-net.js';
 import type { SimDataLinks } from './data-links.js';
 
-/** How often something that waits tries again, and either end looks whether the other is there. */
+/** The interval of retransmissions and liveness checks. */
 const RETRY_MS = 15;
 const PULSE_MS = 100;
-/** A process that has not run for so long is taken for gone. */
+/** A process that has not run for this long is considered dead. */
 const SILENCE_MS = 3_000;
-/** From the beginning to the answer to the greeting. */
+/** The timeout from connecting until the reply to the handshake. */
 const GREETING_MS = 2_000;
 
-/** What the end that has made the connection is told, on its thread. */
+/** The events of the connecting end, which run on its thread. */
 export interface ConnectionEvents {
   onEstablished(remote: GroupMember): void;
-  /** Once, also when it never stood. */
+  /** Called once, even if the connection never opened. */
   onBroken(): void;
 }
 
@@ -44,12 +44,12 @@ export class DataConnection {
   private greeted = false;
   private established = false;
   private broken = false;
-  /** Sent and not yet taken by the other process. */
+  /** The frames that were sent and not yet received. */
   private unreadBytes = 0;
   private readonly underWay: (() => void)[] = [];
   private lastArrivalMs = 0;
   private pumpScheduled = false;
-  /** Frames that could have arrived but for the network. */
+  /** The number of frames that only the network holds back. */
   private due = 0;
   private blockedSinceMs: number | undefined;
   private silentSinceMs: number | undefined;
@@ -77,7 +77,7 @@ export class DataConnection {
     return Math.max(0, this.unreadBytes - this.net.parameters.socketBytes);
   }
 
-  /** @param messages what `frame` was written from */
+  /** @param messages The messages that `frame` encodes. */
   send(frame: Uint8Array, messages: readonly DataMessage[]): void {
     if (this.broken) return;
     this.unreadBytes += frame.length;
@@ -90,7 +90,7 @@ export class DataConnection {
     });
   }
 
-  /** Either end gives it up, or it is reset on the way. What has not arrived is lost. */
+  /** Breaks the connection, from either end or by a reset. Undelivered frames are lost. */
   break(): void {
     if (this.broken) return;
     this.broken = true;
@@ -100,7 +100,7 @@ export class DataConnection {
     this.net.time.after(this.net.noticeMs(), () => this.from.thread.post(() => this.events.onBroken()));
   }
 
-  /** By the process at one end, as it stands. */
+  /** Called by the process at one end. */
   close(): void {
     this.break();
   }
@@ -132,7 +132,7 @@ export class DataConnection {
     });
   }
 
-  /** A kernel goes on sending what a process that was killed has left; one that went down does not. */
+  /** The kernel keeps sending the data of a killed process, but a failed machine does not. */
   private onSenderEnded(): void {
     if (this.broken) return;
     if (this.net.prng.chance(1, 2)) this.break();
@@ -156,7 +156,7 @@ export class DataConnection {
     net.time.at(this.lastArrivalMs, () => this.pump(1));
   }
 
-  /** `count` frames have been long enough under way. */
+  /** Marks `count` frames as having been in flight long enough. */
   private pump(count: number): void {
     if (this.broken) return;
     if (this.pumpScheduled || !this.net.passes(this.from.host, this.toHost)) {
@@ -178,7 +178,7 @@ export class DataConnection {
     });
   }
 
-  /** Both ends look whether anything gets through, and whether the other process runs. */
+  /** Checks at both ends whether packets get through, and whether the peer runs. */
   private pulse(): void {
     const { net, from, toHost } = this;
     net.time.after(PULSE_MS, () => {

@@ -109,7 +109,7 @@ describe('a simulated data link', () => {
     a.links.send(B, request(7));
     await runFor(200);
     expect(b.stripes).toEqual([]);
-    expect(a.links.backlogBytes(B)).toBe(0); // the socket has taken what little there is
+    expect(a.links.backlogBytes(B)).toBe(0); // the socket has accepted these few bytes
     net.mend(A, B);
     await runFor(100);
     expect(b.stripes).toEqual([7]);

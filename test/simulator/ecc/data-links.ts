@@ -27,7 +27,7 @@ import type { DataNet } from './data-net.js';
 
 const FIRST_PAUSE_MS = 50;
 const LONGEST_PAUSE_MS = 1_000;
-/** Of the messages, this part is compared with itself after the way. */
+/** This share of the messages is re-encoded on arrival and compared. */
 const COMPARE_ONE_IN = 8;
 
 export interface DataLinksDeps {
@@ -41,20 +41,20 @@ export interface DataLinksDeps {
   readonly handler: DataLinkHandler;
   readonly prng: Prng;
   readonly buffers: BufferPool;
-  /** Messages are about to be taken by this node. */
+  /** Called before this node handles messages. */
   onDelivery(from: GroupMember, messages: readonly DataMessage[]): void;
 }
 
 interface Link {
   readonly peer: DataPeer;
   connection: DataConnection | undefined;
-  /** Who was found at the other end; undefined until the connection stands. */
+  /** The peer's incarnation, or undefined until the connection is open. */
   remote: GroupMember | undefined;
   waiting: DataMessage[];
   pauseMs: number;
-  /** While this end waits to connect again. */
+  /** It is set while this end waits to reconnect. */
   stopWaiting: (() => void) | undefined;
-  /** The last life of the peer for whose greeting a pause was cut short, and when. */
+  /** The last incarnation of the peer whose handshake shortened a backoff, and the time of that. */
   hurried: { readonly member: GroupMember; readonly atMs: number } | undefined;
   closed: boolean;
 }
@@ -65,11 +65,11 @@ export class SimDataLinks implements DataLinks {
   readonly address: string;
   readonly thread: SimThread;
   readonly self: GroupMember;
-  /** As it greets, and looks at greetings. */
+  /** The identity that it sends and checks in handshakes. */
   readonly linkSelf: LinkSelf;
   private readonly deps: DataLinksDeps;
   private readonly links = new Map<NodeId, Link>();
-  /** By node, the newest connection that it has made to this one. */
+  /** The newest inbound connection from each node. */
   private readonly incoming = new Map<NodeId, { readonly connection: DataConnection; readonly from: GroupMember }>();
   private closed = false;
 
@@ -146,7 +146,7 @@ export class SimDataLinks implements DataLinks {
     return Promise.resolve();
   }
 
-  /** Breaks one connection that this node has made, and says to whom; undefined if none stands. */
+  /** Breaks one outbound connection and returns its peer, or undefined if none is open. */
   resetOne(prng: Prng): string | undefined {
     const standing = [...this.links.values()].filter(({ remote }) => remote !== undefined);
     if (standing.length === 0) return undefined;
@@ -155,7 +155,7 @@ export class SimDataLinks implements DataLinks {
     return peer.nodeId;
   }
 
-  /** At the other end: a greeting has come. */
+  /** Handles a handshake at the accepting end. */
   onGreeting(connection: DataConnection, from: GroupMember): void {
     if (this.closed) return;
     const before = this.incoming.get(from.nodeId);
@@ -167,14 +167,14 @@ export class SimDataLinks implements DataLinks {
     if (link !== undefined) this.hurry(link, from);
   }
 
-  /** At the other end: no more will come on this connection. */
+  /** Handles the close of a connection at the accepting end. */
   onIncomingEnded(connection: DataConnection, from: GroupMember): void {
     if (this.closed || this.incoming.get(from.nodeId)?.connection !== connection) return;
     this.incoming.delete(from.nodeId);
     this.deps.handler.onIncoming(from);
   }
 
-  /** At the other end: a frame that came on the newest connection of its sender. */
+  /** Handles a frame from the sender's newest connection at the accepting end. */
   onFrame(connection: DataConnection, from: GroupMember, frame: Uint8Array, sent: readonly DataMessage[]): void {
     if (this.closed || this.incoming.get(from.nodeId)?.connection !== connection) return;
     const reader = new ByteReader(frame);
@@ -186,7 +186,7 @@ export class SimDataLinks implements DataLinks {
     if (!messages.some(isKept)) frame.fill(POISON);
   }
 
-  /** As InboundLink.hurry. */
+  /** Works like InboundLink.hurry. */
   private hurry(link: Link, peer: GroupMember): void {
     if (link.remote !== undefined) return;
     const nowMs = this.thread.nowMs();

@@ -17,9 +17,9 @@ export interface DataNetDeps {
   readonly network: Network;
   readonly prng: Prng;
   readonly parameters: DataLinkParameters;
-  /** By data address, who listened there last. */
+  /** The last listener at each data address. */
   readonly listeners: Map<string, SimDataLinks>;
-  /** What `network` calls whoever is at a data address. */
+  /** Returns the host name that `network` uses for a data address. */
   hostAt(address: string): string;
   fail(invariant: string, details: string): void;
 }
@@ -29,7 +29,7 @@ export class DataNet {
   readonly prng: Prng;
   readonly parameters: DataLinkParameters;
   private readonly deps: DataNetDeps;
-  /** "from>to", and how many cuts lie on it. */
+  /** The number of cuts on each direction "from>to". */
   private readonly cuts = new Map<string, number>();
 
   constructor(deps: DataNetDeps) {
@@ -56,7 +56,7 @@ export class DataNet {
     return new DataConnection({ net: this, from, to, greeting, events });
   }
 
-  /** From now on nothing goes that way, on data links only; one more reason of possibly several. */
+  /** Cuts one direction, for data links only. Cuts may overlap. */
   cut(from: string, to: string): void {
     const direction = `${from}>${to}`;
     this.cuts.set(direction, (this.cuts.get(direction) ?? 0) + 1);
@@ -69,7 +69,7 @@ export class DataNet {
     else this.cuts.delete(direction);
   }
 
-  /** What is under way goes on its way again. */
+  /** Removes a cut, so that frames in flight continue. */
   heal(): void {
     this.cuts.clear();
   }
@@ -83,18 +83,18 @@ export class DataNet {
     return minDelayMs + ((maxDelayMs - minDelayMs) * this.prng.below(1000)) / 1000;
   }
 
-  /** How long it takes one end to notice what has become of a connection. */
+  /** Draws how long one end takes to notice a change of a connection. */
   noticeMs(): number {
     return this.deps.network.noticeMs();
   }
 
-  /** The two ends of a connection have agreed to talk. */
+  /** Records a completed handshake. */
   onAgreed(to: SimDataLinks, from: SimDataLinks): void {
     if (to.cluster === from.cluster) return;
     this.deps.fail(KEEPS_TO_ITSELF, `data links of ${from.host} to ${to.host} of ${to.cluster}`);
   }
 
-  /** A message that was handed over has to be the same when it arrives. */
+  /** Checks that a message arrives unchanged. */
   expectUnchanged(sent: Uint8Array, now: Uint8Array, from: GroupMember): void {
     const isSame = sent.length === now.length && sent.every((byte, i) => byte === now[i]);
     if (!isSame)

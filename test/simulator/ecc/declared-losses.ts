@@ -25,7 +25,7 @@ export class DeclaredLosses {
   private readonly world: World;
   private readonly cluster: EccCluster;
   private readonly keys: readonly string[];
-  /** By group that is not whole since: the keys that may end. */
+  /** The keys that may disappear, for each group that is not yet fully redundant again. */
   private readonly open = new Map<number, OperationHandle<KvResult>[]>();
   private declared = 0;
   private begunEmpty = 0;
@@ -49,18 +49,18 @@ export class DeclaredLosses {
     return this.declared > 0;
   }
 
-  /** Whether what was lost of the group is behind it. */
+  /** Returns whether the group has recovered from its loss. */
   isOver({ id }: Group): boolean {
     return !this.open.has(id);
   }
 
-  /** Everybody is in sync, and nothing is missing. */
+  /** Returns whether all members are in sync and no segment is missing. */
   onWhole({ id }: Group): void {
     for (const loss of this.open.get(id) ?? []) loss.done({ type: 'lose' }, this.world.time.nowMs);
     if (this.open.delete(id)) this.ended++;
   }
 
-  /** A person who gives up whatever is lost, from now on. Never rejects. */
+  /** Acts as an operator who declares every loss from now on. It never rejects. */
   async acceptAll(): Promise<void> {
     for (;;) {
       await pause(this.world, LOOK_EVERY_MS);
@@ -107,7 +107,7 @@ export class DeclaredLosses {
       this.world.history.invoke('loss', { key, input: { type: 'lose' } }, nowMs);
     const handles = lost.filter((key) => !HASH_KEYS.includes(key)).map(lose);
     this.open.set(after.id, [...(this.open.get(after.id) ?? []), ...handles]);
-    // A hash ends when somebody asks for a part of it that is lost, however late that is.
+    // A hash is removed when a request first needs a lost part of it, however late that is.
     for (const hash of lost) if (HASH_KEYS.includes(hash)) historyKeysOf(hash).forEach(lose);
   }
 }

@@ -12,14 +12,14 @@ import {
 import type { EccLife } from './ecc-life.js';
 
 export interface EccCluster {
-  /** Those that run. */
+  /** The running incarnations. */
   readonly incarnations: readonly EccLife[];
   readonly nowMs: number;
-  /** Newest that is committed anywhere. */
+  /** The newest map that is committed anywhere. */
   readonly map: ClusterMap;
-  /** Up to which entry of the Raft log it is known what is committed. */
+  /** The highest Raft index that is known to be committed. */
   readonly mapIndex: number;
-  /** Whether a newer life of its node could go on with it (I29). */
+  /** Returns whether a newer incarnation of its node could resume from it (I29). */
   isOnDisk(group: Group, member: GroupMember): boolean;
   fail(invariant: string, details: string): void;
 }
@@ -28,7 +28,7 @@ export function incarnationByNode({ incarnations }: EccCluster, member: GroupMem
   return incarnations.find(({ self }) => sameMember(self, member));
 }
 
-/** Members in sync that run, or have left all on their disks. */
+/** Returns the in-sync members that run, or have all their data on disk. */
 export function survivorsOf(cluster: EccCluster, group: Group): readonly GroupMember[] {
   return group.inSync.filter(
     (member) => incarnationByNode(cluster, member) !== undefined || cluster.isOnDisk(group, member),

@@ -15,7 +15,7 @@ export interface EccLifeDeps {
   readonly self: GroupMember;
   readonly thread: SimThread;
   readonly restoredImages: RestoredImages;
-  /** Newest that is committed anywhere. */
+  /** The newest map that is committed anywhere. */
   readonly newestMap: () => ClusterMap;
   /** The newest grant, as it is published. */
   readonly readGrant: LeaseReaderDeps['readGrant'];
@@ -26,17 +26,17 @@ export class EccLife {
   readonly self: GroupMember;
   readonly thread: SimThread;
   readonly restoredImages: RestoredImages;
-  /** By group. */
+  /** The replicas by group. */
   readonly replicas = new Map<number, GroupReplica>();
-  /** Of the node; undefined until it has a part in a group. */
+  /** The node's memory. It is undefined until the node has a position in a group. */
   memory: NodeMemory | undefined;
-  /** As the main thread has applied it. */
+  /** The map that the main thread has applied. */
   map: ClusterMap = EMPTY_MAP;
-  /** A reader of its own: looking at the lease must not change what the main thread knows of it. */
+  /** A separate reader, so that checking the lease does not change the main thread's view of it. */
   private readonly lease: LeaseReader;
   private turnsSeen = 0;
   private readonly newestMap: () => ClusterMap;
-  /** By group and position: what `states` gave last, since checkers ask after every turn. */
+  /** The last result of `states` by group and position, cached because checkers call it after every iteration. */
   private readonly seen: (PartitionSeen | undefined)[] = [];
 
   constructor({ host, self, thread, restoredImages, newestMap, readGrant }: EccLifeDeps) {
@@ -48,7 +48,7 @@ export class EccLife {
     this.lease = new LeaseReader({ readGrant, nowMs: () => thread.nowMs() });
   }
 
-  /** Whether the main thread, if it ran now, could answer for that group by its lease. */
+  /** Returns whether the main thread's lease would let it serve that group now. */
   leaseHeldFor(group: number): boolean {
     return this.lease.isHeldFor(group);
   }
@@ -58,7 +58,7 @@ export class EccLife {
     this.lease.check();
   }
 
-  /** Whether the main thread has done anything since the last question. */
+  /** Returns whether the main thread has done anything since the last call. */
   takeTurns(): boolean {
     const { turns } = this.thread;
     const hasRun = turns !== this.turnsSeen;
@@ -79,12 +79,12 @@ export class EccLife {
     return this.replicas.get(group)?.state(position);
   }
 
-  /** Everything that it holds of partitions, in whatever role. */
+  /** Returns all its partition states, in any role. */
   states(): readonly PartitionSeen[] {
     const found: PartitionSeen[] = [];
     const newest = this.newestMap().groups;
     for (const [group, replica] of this.replicas) {
-      // It has lived on, and has not heard yet that the others have gone back to their disks.
+      // It survived, and has not yet learned that the others have rolled back to their disks.
       if (this.map.groups[group]?.undone !== newest[group]?.undone) continue;
       for (let position = 0; position < this.map.k; position++) {
         const state = replica.state(position);

@@ -19,13 +19,13 @@ import type { EccLife } from './ecc-life.js';
 import type { EccMode } from './ecc-mode.js';
 import { zoneOfHost } from './sim-zones.js';
 
-/** From a flip to the scrub that finds it, if no rebuild has, and between two scrubs. */
+/** The delay from a flip to the scrub that finds it, unless a rebuild does, and between two scrubs. */
 const LONGEST_UNNOTICED_MS = 2_000;
 const SCRUB_AGAIN_MS = 300;
 const FLIP_TRIES = 20;
 const FLIP_AGAIN_MS = 50;
 const STOP_AGAIN_MS = 50;
-/** About as long as it takes until lives go on. */
+/** The approximate time until new incarnations resume. */
 const STOPPED_AGAIN_WITHIN_MS = 1_500;
 
 export function eccMishaps(mode: EccMode): readonly Mishap[] {
@@ -148,9 +148,10 @@ function flippedBits(mode: EccMode): readonly Mishap[] {
 }
 
 /**
- * A bit flips as soon as somebody has something that may be lost. After a while the node is scrubbed until it is mended; until then it is
- * as good as lost, as one of m.
- * @param flipSome in what a node has; returns what says whether it is still wrong. Undefined if there is nothing.
+ * Flips a bit as soon as some node has data that may be lost. Later the node is scrubbed until it is repaired; until
+ * then it counts as one of the m failures.
+ * @param flipSome Flips a bit in a node's data, and returns a function that checks whether it is still wrong, or
+ * undefined if there is no data.
  */
 function flippedBit(
   mode: EccMode,
@@ -162,9 +163,9 @@ function flippedBit(
     fault,
     counted: 'when it happens',
     strike: ({ world, prng }, chosen) => {
-      // What is left after such a loss is counted to the last shard.
+      // After such a loss, every remaining shard counts.
       if (world.parameters.strikes.some(({ fault }) => fault === FAULT_BEYOND_PROMISE)) return false;
-      // Checkers know a flipped bit by the memory that it is in, and images would take it along.
+      // Checkers identify a flipped bit by its memory address, and images would copy it elsewhere.
       if (world.parameters.ecc?.journals !== undefined) return false;
       const flip = (triesLeft: number): void => {
         for (const victim of [chosen, ...world.nodes]) {
@@ -240,7 +241,10 @@ function severalAtOnce({ oracle }: EccMode): readonly Mishap[] {
   ];
 }
 
-/** By `cluster stop`, or by signals in any order, as soon as nobody's memory is lost. Some are stopped once more just after they have come back. */
+/**
+ * Stops all nodes, by `cluster stop` or by signals in any order, as soon as no node has lost its memory. Some are
+ * stopped again just after they have returned.
+ */
 function allStopped(mode: EccMode): Mishap {
   const { oracle } = mode;
   const strike = (context: MishapContext): void => {
@@ -284,7 +288,7 @@ function allStopped(mode: EccMode): Mishap {
   };
 }
 
-/** More than m processes end at once, up to all of them. */
+/** Crashes more than m processes at once, up to all of them. */
 function beyondPromise(mode: EccMode): Mishap {
   return {
     fault: 'more lost than is promised',
@@ -306,7 +310,7 @@ function beyondPromise(mode: EccMode): Mishap {
   };
 }
 
-/** Lets something happen that holds `victims` up, if that is within what is promised. It is over when all that it began has ended. */
+/** Injects a fault that stalls `victims`, if the fault tolerance allows it. It ends when all its effects have ended. */
 function disturb(
   oracle: EccMode['oracle'],
   context: MishapContext,

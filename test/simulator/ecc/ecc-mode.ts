@@ -51,7 +51,7 @@ import { leftoversIn } from '../../support/leftovers.js';
 /** A rebuild of everything costs too much to be done after every event. */
 const REBUILD_EVERY_MS = 150;
 
-/** The third pause in a row. */
+/** The length of the third consecutive backoff. */
 const LONG_REFILL_PAUSE_MS = 5_000;
 
 /** All sets of k of up to four nodes. */
@@ -76,7 +76,7 @@ const { kernel } = chooseKernel();
 export class EccMode implements SimMode, EccCluster {
   readonly faults = ECC_FAULTS;
   readonly mishaps: readonly Mishap[];
-  /** That may be a little before the end of the safety phase, if nothing is due in between. */
+  /** This may be shortly before the end of the safety phase, if no event is due in between. */
   isHealed = false;
   readonly net: DataNet;
   readonly oracle: LossOracle;
@@ -87,7 +87,7 @@ export class EccMode implements SimMode, EccCluster {
   private readonly ecc: EccParameters;
   private readonly prng: Prng;
   private readonly codec: ErasureCodec;
-  /** By host, of the life that runs. */
+  /** The running incarnation's state, by host. */
   private readonly planes = new Map<string, EccSimPlane>();
   private running: readonly EccLife[] = [];
   readonly folders: ValueFolders;
@@ -113,7 +113,7 @@ export class EccMode implements SimMode, EccCluster {
   readonly dictionaries = new DictionaryChecker(this);
   private rebuilds = 0;
   private rebuildAtMs = 0;
-  /** A node that cannot take its part back under its cap, which it has found out several times. */
+  /** Returns a node that has repeatedly found that its share exceeds its memory limit. */
   private tooSmall: string | undefined;
 
   constructor(world: World, ecc: EccParameters) {
@@ -176,7 +176,7 @@ export class EccMode implements SimMode, EccCluster {
         world.trace.record(world.time.nowMs, 'map', command.type, index, JSON.stringify(command));
         this.commands.set(command.type, (this.commands.get(command.type) ?? 0) + 1);
         if (ecc.zones === 1) checkShares(change, fail);
-        // Else some places count as several.
+        // Otherwise some positions count as several.
         const machineOf = (host: string): string => locationOf(host, world.parameters).machine || host;
         if (ecc.placeLoads.times === 1) checkMove(change, { zones: ecc.zones, machineOf, isTakenOut, fail });
         this.leases.onMapChange(change);
@@ -289,7 +289,7 @@ export class EccMode implements SimMode, EccCluster {
     this.absences.onPeerMessage(host, message);
   }
 
-  /** More is lost than is promised. */
+  /** Whether the fault tolerance has been exceeded. */
   onLossStruck(): void {
     if (this.ecc.loss === 'person') void this.losses.acceptAll();
   }
@@ -303,7 +303,7 @@ export class EccMode implements SimMode, EccCluster {
     const plane = this.planes.get(host);
     if (plane === undefined) return;
     this.logs.onEnded(plane.life);
-    // Checkers know a flipped bit by the memory that it is in.
+    // Checkers identify a flipped bit by its memory address.
     if (!this.oracle.isDamaged(host)) plane.save(this.oracle.needs(host));
     this.powerCuts.onEnded(plane);
     this.flips.onEnded(host);
@@ -346,7 +346,7 @@ export class EccMode implements SimMode, EccCluster {
       this.memory.check(life);
       this.dictionaries.check(life);
     }
-    // Of few sets all, of more one at random.
+    // All sets are checked if there are few, and otherwise a random one.
     for (const group of this.map.groups) this.lookWhetherWhole(group);
     this.decodability.check((sets) => (sets.length <= FEW_SETS ? sets : [this.prng.pick(sets)]));
   }
@@ -382,7 +382,7 @@ export class EccMode implements SimMode, EccCluster {
     return this.leftovers();
   }
 
-  /** With a segment that is lost, heads go without their buckets. */
+  /** A lost segment leaves head records without their buckets. */
   private leftovers(): string | undefined {
     if (this.losses.hasDeclared) return undefined;
     for (const life of this.running) {
@@ -438,7 +438,7 @@ export class EccMode implements SimMode, EccCluster {
     this.running = [...this.planes.values()].map(({ life }) => life);
   }
 
-  /** Under caps there may be no room for what would be even. */
+  /** Memory limits may prevent an even distribution. */
   private unevenZonesOf(group: Group): string | undefined {
     const { nodes, parameters } = this.world;
     const isCapped = parameters.memoryRules.some(({ maxBytes }) => maxBytes < Infinity);
@@ -463,7 +463,7 @@ export class EccMode implements SimMode, EccCluster {
     return this.decodability.unrest(group) ?? (this.losses.isOver(group) ? undefined : this.decodability.gap(group));
   }
 
-  /** After a loss. */
+  /** The number of segments that are missing after a loss. */
   private lookWhetherWhole(group: Group): void {
     if (!this.losses.isOver(group) && this.problemOf(group) === undefined) this.losses.onWhole(group);
   }

@@ -45,7 +45,7 @@ import { checkTrimming, diskRulesOf } from './power-cuts.js';
 import { zoneOfHost } from './sim-zones.js';
 import type { ValueFolders } from './value-folders.js';
 
-/** A pool of threads that take their time. */
+/** A simulated thread pool with delays. */
 class SimRebuildPool implements RebuildPool {
   private readonly codec: ErasureCodec;
   private readonly thread: SimThread;
@@ -61,7 +61,7 @@ class SimRebuildPool implements RebuildPool {
     this.onJob = onJob;
   }
 
-  /** The memory is read and written at once, or at the end: in between the caller must leave it alone. */
+  /** The memory is accessed either at once or at the end, so the caller must not touch it in between. */
   run(job: RebuildJob): Promise<number> {
     this.onJob();
     const atOnce = this.prng.chance(1, 2);
@@ -93,9 +93,9 @@ export interface EccPlaneDeps {
   readonly shards: ShardChecker;
   readonly folders: ValueFolders;
   readonly newestMap: () => ClusterMap;
-  /** As a node knows it, who hears of a change so much later. */
+  /** Returns the setting as seen by a node that learns of changes with this delay. */
   readonly persistAt: (lateMs: number, startedAtMs: number) => Persist;
-  /** A segment is rebuilt because somebody needs it. */
+  /** Called when a request causes a segment to be rebuilt. */
   readonly onRebuild: () => void;
 }
 
@@ -105,9 +105,9 @@ export class EccSimPlane implements SimPlane {
   readonly setup: PlaneSetup;
   readonly disk: MemoryDisk;
   readonly checkpoints: Checkpoints;
-  /** The groups of which this life has read a shutdown image. */
+  /** The groups for which this incarnation has read a shutdown image. */
   readonly shutdownImages: readonly number[];
-  /** The process ends: it writes its values if it was stopped. */
+  /** Handles the exit of the process, which writes its data if it was stopped gracefully. */
   readonly save: (isNeeded: boolean) => void;
   private readonly persistNow: () => Persist;
   private readonly side: ShardStore;
@@ -132,7 +132,7 @@ export class EccSimPlane implements SimPlane {
     this.life = new EccLife({ host, self, thread, restoredImages, newestMap, readGrant: leaseReader(memory) });
     this.save = (isNeeded) => {
       if (this.isStopped) return folders.write(disk, values, this.checkpoints, this.side.exportImages(), isNeeded);
-      // Nothing goes on of a process that is dead.
+      // A dead process does nothing more.
       this.checkpoints.stop();
       folders.cutPower(disk, values);
     };
@@ -258,7 +258,7 @@ export class EccSimPlane implements SimPlane {
     if (last !== undefined) this.life.onMapApplied(last.index, last.map);
   }
 
-  /** Checks everything that the node holds, as `dcache cluster scrub` has it done. */
+  /** Checks everything that the node holds, as `dcache cluster scrub` does. */
   scrub(): void {
     this.life.thread.after(0, () => void this.side.scrub());
   }
@@ -286,7 +286,7 @@ export class EccSimPlane implements SimPlane {
     void this.links.close();
   }
 
-  /** How long it waits before it tries again to hold its part, its cap being too low for that; 0: it does not wait. */
+  /** The backoff before it tries again to hold a share that exceeded its memory limit, or 0 if it is not waiting. */
   get refillPauseMs(): number {
     return this.side.ecc.refillPauseMs;
   }

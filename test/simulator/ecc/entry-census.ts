@@ -29,7 +29,7 @@ export class EntryCensus {
     return { ...this.known };
   }
 
-  /** The first node says that it is committed. */
+  /** Called when the first node considers the entry committed. */
   onCommitted(groupId: number, entry: Uint8Array): void {
     const { known } = this;
     const group = this.cluster.map.groups[groupId];

@@ -23,19 +23,19 @@ import { HASH_KEYS, historyKeysOf } from '../hashes.js';
 import { LARGE_KEYS } from '../large-collections.js';
 import type { World } from '../world.js';
 
-/** A record where a committed command has put it. */
+/** A record at the location that a committed command gave it. */
 interface Placed {
   readonly key: string;
-  /** Records of its value, itself included, if it is the first of them; 0 for a fragment. */
+  /** The number of records of its value, including itself, if it is the head record, or 0 for a fragment. */
   readonly records: number;
-  /** Of the entry, and what lay there before it: that is there again when the entry is undone. */
+  /** The index of the entry, and the previous record at that location, which returns if the entry is undone. */
   readonly index: number;
   readonly before: Placed | undefined;
 }
 
 export class Evictions {
   private readonly world: World;
-  /** The keys that the history is about. */
+  /** The keys in the history. */
   private readonly keys: ReadonlySet<string>;
   /** By partition. */
   private readonly placed = new Map<string, Map<Location, Placed>>();
@@ -61,7 +61,7 @@ export class Evictions {
     });
   }
 
-  /** What is behind `index` is committed no more. */
+  /** Undoes the entries after `index`. */
   undoBehind(name: string, index: number): void {
     const placed = this.placed.get(name) ?? new Map<Location, Placed>();
     for (const [location, newest] of placed) {
@@ -83,7 +83,7 @@ export class Evictions {
   private onEvicted(name: string, placed: ReadonlyMap<Location, Placed>, records: RecordRefs): void {
     const found = Array.from({ length: records.count }, (_, i) => placed.get(records.location(i)));
     const key = found[0]?.key;
-    // Buckets bear the key that their collection had before it was renamed.
+    // Buckets keep the key that their collection had before it was renamed.
     const isOfKey = (each: Placed | undefined): boolean =>
       each !== undefined && (each.key === key || [each.key, key].every((one) => LARGE_KEYS.includes(one ?? '')));
     if (key === undefined || !found.every(isOfKey)) {
@@ -103,7 +103,7 @@ export class Evictions {
     const type = isWhole ? 'delete' : 'lose';
     const call = history.invoke('eviction', { key, input: { type } }, time.nowMs);
     const end = (): void => call.done(type === 'delete' ? { type, deleted: true } : { type }, time.nowMs);
-    // Nobody can know of it before near caches have let go of the key (I30).
+    // No client can observe it before near caches have dropped the key (I30).
     if (this.world.parameters.workload.nearReaders > 0) time.after(1.1 * PROMISE_MS, end);
     else end();
   }

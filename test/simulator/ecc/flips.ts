@@ -54,7 +54,7 @@ export class Flips {
     return this.flips.has(flip);
   }
 
-  /** One that is not mended. */
+  /** Returns a flip that is not repaired yet. */
   get any(): Flip | undefined {
     for (const flip of this.flips) return flip;
     return undefined;
@@ -65,19 +65,19 @@ export class Flips {
     return undefined;
   }
 
-  /** The shard is right again. */
+  /** Records that the shard has been repaired. */
   onMended(flip: Flip): void {
     if (this.flips.delete(flip)) this.mendedCount++;
   }
 
-  /** Shards that are not there any more have nothing wrong in them. */
+  /** Forgets the flips in shards that no longer exist. */
   forgetGone(parity: ParityShards): void {
     for (const flip of this.flips) {
       if (flip.parity === parity && parity.shard(flip.number) === undefined) this.flips.delete(flip);
     }
   }
 
-  /** The memory of a life is gone. */
+  /** Forgets the flips of an incarnation that has ended. */
   onEnded(host: string): void {
     for (const flip of this.flips) if (flip.host === host) this.flips.delete(flip);
   }

@@ -9,20 +9,20 @@ import type { World } from '../world.js';
 import { departedSurvivorsOf, incarnationByNode, survivorsOf, type EccCluster } from './ecc-cluster.js';
 import { mapCommandOf } from './invariants/map-checker.js';
 
-/** What a disturbance does to heartbeats and links may have an effect for so long after it. */
+/** A disturbance of heartbeats and links may have effects for this long after it ends. */
 const AFTERMATH_MS = 2_500;
 
 export class LossOracle {
   private readonly world: World;
   private readonly cluster: EccCluster;
-  /** By host: disturbances that last, and when the last one is quite over. */
+  /** The number of active disturbances of each host, and when the effects of the last one end. */
   private readonly disturbances = new Map<string, number>();
   /** Hosts whose process will end at its next write. */
   private readonly doomed = new Set<string>();
-  /** Hosts of which a shard is wrong, with how many: what they hold of a stripe may be of no use. */
+  /** The number of corrupt shards on each host. Its part of a stripe may be useless. */
   private readonly damaged = new Map<string, number>();
   private tooMuch: string | undefined;
-  /** More is lost in this run, and what follows is checked (declared-losses.ts). */
+  /** Whether this run deliberately exceeds the fault tolerance (declared-losses.ts). */
   private readonly isPlanned: boolean;
 
   constructor(world: World, cluster: EccCluster) {
@@ -31,7 +31,7 @@ export class LossOracle {
     this.cluster = cluster;
   }
 
-  /** When more was lost than is promised, and what; the run proves nothing from then on. */
+  /** Describes when and how the fault tolerance was exceeded. The run proves nothing from then on. */
   get beyondPromise(): string | undefined {
     return this.tooMuch;
   }
@@ -39,20 +39,20 @@ export class LossOracle {
   /** Whether all these may lose their memory now. */
   mayLose(victims: readonly SimNode[]): boolean {
     const { groups } = this.cluster.map;
-    if (groups.length === 0) return false; // who is in them is being decided
+    if (groups.length === 0) return false; // their membership is still changing
     return groups.every((group) => {
       const lost = new Set(victims.filter((node) => this.isMember(group, node.host)).map(({ host }) => host));
       return lost.size === 0 || this.outOfSync(group, lost) <= this.spare(group);
     });
   }
 
-  /** Nobody who is in sync has lost anything, or is about to. */
+  /** Whether no in-sync member has lost data, or is about to. */
   get lacksNobody(): boolean {
     const { groups } = this.cluster.map;
     return groups.length > 0 && groups.every((group) => this.deadIn(group).size === 0);
   }
 
-  /** Whether some group would be lost if the host, which ends now, left nothing. */
+  /** Returns whether some group would be lost if the host exited now without leaving its data. */
   needs(host: string): boolean {
     return this.cluster.map.groups.some((group) => {
       const departed = departedSurvivorsOf(this.cluster, group);
@@ -72,7 +72,7 @@ export class LossOracle {
     return (this.damaged.get(host) ?? 0) > 0;
   }
 
-  /** Whether all these may be held up now, so that others may take them for gone. */
+  /** Returns whether all these hosts may be stalled now, and so be considered dead. */
   mayDisturb(victims: readonly SimNode[]): boolean {
     return this.cluster.map.groups.every((group) => {
       if (this.deadIn(group).size === 0) return true;
@@ -80,7 +80,7 @@ export class LossOracle {
     });
   }
 
-  /** They are held up from now on. Returns what says that it is over. */
+  /** Marks the hosts as stalled, and returns the function that ends that. */
   disturb(victims: readonly SimNode[]): () => void {
     const add = (by: number): void => {
       for (const { host } of victims) this.disturbances.set(host, (this.disturbances.get(host) ?? 0) + by);
@@ -89,12 +89,12 @@ export class LossOracle {
     return () => void this.world.time.after(AFTERMATH_MS, () => add(-1));
   }
 
-  /** Its process will end soon; `spare` when it is over, either way. */
+  /** Marks a host whose process will exit soon. Call `spare` afterwards, whether or not it did. */
   doom({ host }: SimNode): void {
     this.doomed.add(host);
   }
 
-  /** A shard of it is wrong from now on. Returns what says that it is right again, or gone. */
+  /** Marks one of its shards as corrupt, and returns the function to call when that is repaired or dropped. */
   damage({ host }: SimNode): () => void {
     const add = (by: number): void => void this.damaged.set(host, (this.damaged.get(host) ?? 0) + by);
     add(1);
@@ -106,7 +106,7 @@ export class LossOracle {
     this.look();
   }
 
-  /** After a change of the map or the end of a life. */
+  /** Runs after a change of the map or the end of an incarnation. */
   look(): void {
     if (this.isPlanned) return;
     for (const group of this.cluster.map.groups) {
@@ -115,7 +115,7 @@ export class LossOracle {
     }
   }
 
-  /** How many may be out of sync beside those that are: fewer when removals are under way. */
+  /** Returns how many more members may be out of sync, allowing for removals in progress. */
   private spare(group: Group): number {
     const leaving = new Set<string>();
     for (const { disk } of this.world.nodes) {
@@ -128,7 +128,7 @@ export class LossOracle {
     return staying - this.cluster.map.k;
   }
 
-  /** In-sync members that are lost, will be, or may be taken out. */
+  /** Returns the in-sync members that are lost, will be lost, or may be removed. */
   private outOfSync(group: Group, more: ReadonlySet<string>): number {
     const dead = this.deadIn(group);
     return group.inSync.filter(({ nodeId }) => {

@@ -16,7 +16,7 @@ import type { Life } from '../life.js';
 import type { SimPlane } from '../sim-mode.js';
 import type { World } from '../world.js';
 
-/** Of those that clients write to. */
+/** The keys that clients write. */
 const MAX_KEYS = 12;
 const MAX_THINK_MS = 20;
 const MAX_DELAY_MS = 4;
@@ -30,7 +30,7 @@ export class NearReader {
   private readonly links = new Map<Life, { readonly holding: Holding; readonly cut: () => void }>();
   private readonly promisedBy = new WeakMap<Lease, Life>();
   private renewedAtMs = 0;
-  /** Nothing goes that way until then, and it goes on reading. */
+  /** The link hangs in that direction until then, while the client keeps reading. */
   private readonly hangsUntilMs = { there: 0, back: 0 };
   private isStopped = false;
 
@@ -85,7 +85,10 @@ export class NearReader {
     return true;
   }
 
-  /** The history shows an old copy only if somebody has happened to ask a node just before. So all nodes are asked, at no cost of time. */
+  /**
+   * The history reveals a stale copy only if some client has just read from a node, so this reads from all nodes, in
+   * zero time.
+   */
   private holdAgainstNodes({ name, version, lease }: Copy): void {
     for (const { life } of this.world.nodes) {
       if (life?.alive !== true || life.dataThread.paused) continue;

@@ -39,7 +39,7 @@ import type { ValueFolders } from './value-folders.js';
 const TRY_AGAIN_MS = 23;
 /** An idle node checks its flush this much later. */
 const IDLE_CHECK_MS = 500;
-/** About as long as it takes until lives go on. */
+/** The approximate time until new incarnations resume. */
 const CUT_AGAIN_WITHIN_MS = 1_500;
 
 export function diskRulesOf({ journals, timings }: EccParameters): DiskRules {
@@ -63,25 +63,27 @@ export interface PowerCutsDeps {
   readonly logs: LogChecker;
   readonly oracle: LossOracle;
   plane(host: string): EccSimPlane | undefined;
-  /** What was known of the states of that partition behind `index` holds no more. */
+  /** Invalidates the known states of that partition after `index`. */
   onUndone(name: string, index: number): void;
 }
 
 export class PowerCuts {
   private readonly deps: PowerCutsDeps;
-  /** Lives whose journals count though they are not whole. */
+  /** The incarnations whose journals are used although they are incomplete. */
   private readonly cutOff: GroupMember[] = [];
-  /** By partition: the largest version that a primary could have given, and how often it was undone by then. */
+  /**
+   * For each partition, the largest version that a primary could have assigned, and the number of rollbacks by then.
+   */
   private readonly versions = new Map<string, { readonly version: number; readonly undone: number }>();
   private readonly undone: { readonly name: string; readonly fromMs: number; readonly untilMs: number }[] = [];
-  /** From when nodes are started with journals, in runs in which those begin after a stop. */
+  /** The time from which nodes start with journals, in runs that enable them after a stop. */
   private switchedOnAtMs = Infinity;
 
   constructor(deps: PowerCutsDeps) {
     this.deps = deps;
   }
 
-  /** As a node knows it, who hears of a change so much later. */
+  /** Returns the setting as seen by a node that learns of changes with this delay. */
   persistAt(lateMs: number, startedAtMs: number): Persist {
     const { parameters, time } = this.deps.world;
     if (parameters.ecc?.journals?.beginAfterStop === true && startedAtMs < this.switchedOnAtMs) return 'stop';
@@ -142,7 +144,7 @@ export class PowerCuts {
     return this.undone.length;
   }
 
-  /** After a turn of the node. */
+  /** Runs after each event-loop iteration of the node. */
   check(life: EccLife): void {
     if (this.deps.world.parameters.ecc?.journals === undefined) return;
     for (const { name, group, position, replica, state } of life.states()) {
@@ -158,7 +160,7 @@ export class PowerCuts {
     }
   }
 
-  /** When what it has left has been looked at. */
+  /** Runs after its files have been checked. */
   onEnded(plane: EccSimPlane): void {
     const { cluster, folders, logs } = this.deps;
     const { life } = plane;
@@ -188,7 +190,7 @@ export class PowerCuts {
     cluster.fail('I31: a learner is on its disk before it is in sync', `${command.member.nodeId} in group ${group.id}`);
   }
 
-  /** The history, with what may be undone left open. */
+  /** Returns the history with unknown outcomes for the operations that may have been undone. */
   judged(events: readonly HistoryEvent<KvInput, KvResult>[]): readonly HistoryEvent<KvInput, KvResult>[] {
     const { groups, k } = this.deps.cluster.map;
     const openFromMs = new Map<number, number>();
@@ -247,7 +249,10 @@ export class PowerCuts {
     }
   }
 
-  /** As soon as the disks have what the setting promises. @param cutsLeft it may come again while disks are read */
+  /**
+   * Cuts the power as soon as the disks have what the setting guarantees.
+   * @param cutsLeft How often it may recur while the disks are read.
+   */
   private cutSoon(context: MishapContext, afterMs: number, cutsLeft: number): void {
     const { world, prng } = context;
     world.time.after(afterMs, () => {
@@ -282,7 +287,7 @@ export class PowerCuts {
     const { groups, k } = cluster.map;
     const living = world.nodes.filter(({ life }) => life !== undefined);
     const isWhole = oracle.lacksNobody && groups.every(({ inSync, holders }) => inSync.length === holders.length);
-    // One may have power of its own, or lose its values with it: k others are left for each group.
+    // One node may keep its power, or lose its data, since k others remain for each group.
     const odd = isWhole && cluster.map.m > 0 && k > 1 && prng.chance(1, 2) ? prng.pick(living) : undefined;
     const livesOn = odd !== undefined && prng.chance(1, 2);
     const victims = living.filter((node) => !livesOn || node !== odd);
@@ -293,7 +298,7 @@ export class PowerCuts {
     for (const node of victims) world.time.after(prng.between(0, withinMs), () => node.start());
   }
 
-  /** As soon as its groups can do without it: under `always` it leaves them meanwhile. */
+  /** Fills a disk as soon as its groups can do without it, because with `always` it leaves them meanwhile. */
   private failDiskSoon(context: MishapContext, victim: SimNode, fault: typeof DISK_FULL | typeof DISK_HUNG): void {
     const { oracle, world } = this.deps;
     if (world.time.nowMs >= world.parameters.safetyMs) return;
@@ -315,7 +320,10 @@ export class PowerCuts {
     });
   }
 
-  /** Runs in the node's own thread, so that the time of a pause does not count. @param waitedMs by acknowledgements for a flush */
+  /**
+   * Runs in the node's own thread, so that the time of a pause does not count.
+   * @param waitedMs How long acknowledgements have waited for a flush.
+   */
   private expectToLeave(plane: EccSimPlane, waitedMs: number): void {
     const { cluster, world } = this.deps;
     const { life, disk, checkpoints } = plane;
@@ -329,7 +337,10 @@ export class PowerCuts {
   }
 }
 
-/** I31 b. A power cut would show it only in the moment before the next image has its name. A journal that is given up goes as a whole. */
+/**
+ * Checks I31 b. A power cut would reveal a violation only just before the next image is renamed. An abandoned journal
+ * is deleted as a whole.
+ */
 export function checkTrimming(world: World, host: string, checkpoints: Checkpoints, file: number): void {
   if (checkpoints['state'] !== 'open') return;
   for (const { id, firstFile = Infinity } of checkpoints['groups'].values()) {

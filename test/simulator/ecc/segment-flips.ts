@@ -17,13 +17,13 @@ export interface SegmentFlip {
   readonly position: number;
   readonly number: number;
   readonly checksum: number;
-  /** It has been folded as well: what is damaged is dropped, and not rebuilt before somebody wants it. */
+  /** The segment has been folded too, so a corrupt copy is dropped, and rebuilt only on demand. */
   readonly isCache: boolean;
   readonly at: number;
   readonly wrong: number;
 }
 
-/** Of a record: what says where the next one begins. */
+/** The bytes of a record that determine where the next one begins. */
 const LENGTHS_BYTES = 4;
 
 export class SegmentFlips {
@@ -35,17 +35,17 @@ export class SegmentFlips {
     return this.mendedCount;
   }
 
-  /** One that is not mended. */
+  /** Returns a flip that is not repaired yet. */
   get any(): SegmentFlip | undefined {
     for (const flip of this.flips) return flip;
     return undefined;
   }
 
-  /** Flips a bit in a record of some sealed segment that a node leads and has raw. Undefined if it has none. */
+  /** Flips a bit in a record of a resident sealed segment that a node leads. Returns undefined if it has none. */
   flipSome(life: EccLife, prng: Prng): SegmentFlip | undefined {
     const found = life.states().flatMap(({ group, position, replica, state }) => {
       const { log, appliedIndex, store } = state;
-      // What is not committed may be taken back, with the records that it ended.
+      // Uncommitted entries may be rolled back, which revives the records that they superseded.
       if (replica.primary(position)?.serving !== true || log.lastIndex !== appliedIndex) return [];
       return [...store.table.all()]
         .filter((segment) => segment.state === 'sealed' && segment.isRaw)
@@ -69,7 +69,7 @@ export class SegmentFlips {
     return this.flips.has(flip);
   }
 
-  /** Whether what a node has of the stripe is wrong. */
+  /** Returns whether a node's part of the stripe is corrupt. */
   isIn(life: EccLife, group: number, number: number): boolean {
     for (const flip of this.flips) {
       if (flip.life === life && flip.group === group && flip.number === number) return true;
@@ -77,7 +77,7 @@ export class SegmentFlips {
     return false;
   }
 
-  /** After a turn of the node. */
+  /** Runs after each event-loop iteration of the node. */
   look(life: EccLife): void {
     for (const flip of this.flips) {
       if (flip.life !== life) continue;
@@ -90,12 +90,15 @@ export class SegmentFlips {
     }
   }
 
-  /** The memory of a life is gone. */
+  /** Forgets the flips of an incarnation that has ended. */
   onEnded(host: string): void {
     for (const flip of this.flips) if (flip.life.host === host) this.flips.delete(flip);
   }
 
-  /** Where bits may flip, from and to. Sizes of live records are added up by other checks, as they lie there. */
+  /**
+   * Returns the byte ranges in which bits may flip. The sizes of live records are excluded, because other checks sum
+   * them.
+   */
   private spans(segment: Segment): readonly (readonly [number, number])[] {
     const { view } = this;
     const found: (readonly [number, number])[] = [];

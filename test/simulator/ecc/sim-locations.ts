@@ -9,7 +9,7 @@ export function founderCount({ nodes, ecc }: Parameters): number {
   return nodes - (ecc?.joiners?.count ?? 0);
 }
 
-/** Workers are dealt out by turns: with three founders, n4 and n7 belong to n1. */
+/** Workers are assigned round-robin: with three founders, n4 and n7 belong to n1. */
 export function locationOf(host: string, parameters: Parameters): Location {
   const { nodes, ecc } = parameters;
   if (ecc === undefined) return NO_LOCATION;

@@ -4,12 +4,15 @@
  */
 import type { Group } from '../../../src/cluster/map/cluster-map.js';
 
-/** By turns: n1, n2, n3 and so on are in different ones. */
+/** Zones are assigned round-robin, so n1, n2 and n3 are in different ones. */
 export function zoneOfHost(host: string, zones: number): string {
   return `zone ${Number(host.slice(1)) % zones}`;
 }
 
-/** What is left to be moved: a zone has two holders more than another one, which has a node outside the group. @param hosts all, with room */
+/**
+ * Returns a move that is still due: a zone has two more holders than another, which has a node outside the group.
+ * @param hosts All hosts with capacity.
+ */
 export function unevenZones({ holders }: Group, hosts: readonly string[], zones: number): string | undefined {
   const inZone = (zone: string): number => holders.filter((holder) => zoneOfHost(holder, zones) === zone).length;
   const outside = hosts.filter((host) => !holders.some((holder) => holder === host));

@@ -22,9 +22,9 @@ import type { World } from '../world.js';
 
 interface Folder {
   files: ValueFiles;
-  /** By group: what the last process to end has left. */
+  /** The files that the last process left, by group. */
   left: ReadonlyMap<number, ReadImage>;
-  /** As it was after each stop. */
+  /** A copy of the directory after each stop. */
   readonly backups: ValueFiles[];
   memoryRules?: MemoryRules;
 }
@@ -49,7 +49,7 @@ export class ValueFolders {
     this.prng = prng;
   }
 
-  /** What a member that has ended has left of the group on the disk of its node, whole or not. */
+  /** Returns the files of the group that an exited member left on its disk, complete or not. */
   imageOf(group: Group, { nodeId, incarnation }: GroupMember): ReadImage | undefined {
     const disk = this.world.nodes.find(({ host }) => host === nodeId)?.disk;
     const image = disk && this.of(disk).left.get(group.id);
@@ -57,7 +57,7 @@ export class ValueFolders {
     return image?.incarnations.some((life) => names.includes(life)) === true ? image : undefined;
   }
 
-  /** Whether that is all that it has acknowledged. */
+  /** Returns whether they contain everything that it acknowledged. */
   has(group: Group, member: GroupMember): boolean {
     const image = this.imageOf(group, member);
     const hasListedPredecessor = (formerMember(group, member.nodeId) ?? member).incarnation !== member.incarnation;
@@ -66,7 +66,7 @@ export class ValueFolders {
     );
   }
 
-  /** A real node refuses to start with a cap below its values. */
+  /** A real node refuses to start with a memory limit below its data. */
   memoryRulesFor(disk: SimDisk, drawn: MemoryRules): MemoryRules {
     const folder = this.of(disk);
     if (folder.backups.length === 0 && folder.left.size === 0) folder.memoryRules = drawn;
@@ -89,7 +89,10 @@ export class ValueFolders {
     return { restoredImages, journal, disk };
   }
 
-  /** Of a process that was stopped. @param isNeeded some group could not do without it */
+  /**
+   * Handles a graceful stop.
+   * @param isNeeded Whether some group cannot do without its data.
+   */
   write(machine: SimDisk, disk: MemoryDisk, from: Checkpoints, all: readonly GroupImage[], isNeeded: boolean): void {
     const { prng, world } = this;
     const folder = this.of(machine);
@@ -110,7 +113,7 @@ export class ValueFolders {
     this.look(folder);
   }
 
-  /** Of one that was not. */
+  /** Handles a crash. */
   cutPower(machine: SimDisk, disk: MemoryDisk): void {
     if (disk.cutPower(this.prng)) this.world.faults.add('write of a journal torn');
     this.look(this.of(machine));

@@ -6,15 +6,15 @@ import { defaultCode } from '../../../src/cluster/code-layout.js';
 import type { Parameters } from '../scenario/parameters.js';
 
 export interface Cut {
-  /** Of the random numbers of the world: what is left out shifts those of all others, so several are tried. */
+  /** Varies the world's random numbers. An omission shifts all later numbers, so several salts are tried. */
   readonly salt: number;
   /** The safety phase ends here. */
   readonly endMs?: number;
-  /** Places in the schedule of the mishaps that are kept. */
+  /** The schedule indexes of the faults that are kept. */
   readonly strikes?: readonly number[];
   readonly nodes?: number;
   readonly clients?: number;
-  /** Of each client, until everything is healed. */
+  /** The number of operations per client before everything is healed. */
   readonly operations?: number;
   readonly keys?: number;
   /** No message is lost, doubled or late. */
@@ -48,7 +48,7 @@ export function cutDown(parameters: Parameters, cut: Cut): Parameters {
   };
 }
 
-/** @throws Error when the text is not what `JSON.stringify` made of a cut */
+/** @throws Error If the text is not a cut in JSON. */
 export function parseCut(text: string): Cut {
   const value: unknown = JSON.parse(text);
   if (!isCut(value)) throw new TypeError('it is not what --minimize has printed');

@@ -4,7 +4,7 @@ import type { World } from '../world.js';
 import { cutDown, parseCut } from './cut.js';
 import { minimize } from './minimize.js';
 
-/** As if the cluster could not bear that a process crashes while a clock has jumped. */
+/** Simulates a bug that shows when a process crashes while a clock has jumped. */
 const check = ({ faults, invariants }: World): void => {
   if (faults.of('node crashed') > 0 && faults.of('clock jumped') > 0) invariants.fail('a planted one', 'for the test');
 };

@@ -12,11 +12,11 @@ const SALTS = 3;
 
 export interface MinimizeDeps {
   readonly parameters: Parameters;
-  /** The run with other parameters. */
+  /** Runs the seed with other parameters. */
   run(parameters: Parameters): Promise<RunReport>;
-  /** A shorter run has been found, after so many. */
+  /** Called when a shorter run has been found, with the number of runs so far. */
   onProgress(parameters: Parameters, runs: number): void;
-  /** No more runs than this. */
+  /** The maximum number of runs. */
   readonly maxRuns: number;
 }
 
@@ -26,7 +26,7 @@ export interface Minimized {
   readonly runs: number;
 }
 
-/** What is broken, without what differs from run to run. */
+/** Returns the violation, without the details that vary between runs. */
 function nameOf(verdict: Verdict): string {
   switch (verdict.type) {
     case 'passed':
@@ -39,7 +39,7 @@ function nameOf(verdict: Verdict): string {
   }
 }
 
-/** @param failed the report of the run with nothing left out */
+/** @param failed The report of the full run. */
 export async function minimize(failed: RunReport, deps: MinimizeDeps): Promise<Minimized> {
   const search = new Search(failed, deps);
   await search.shorten();
@@ -63,7 +63,7 @@ class Search {
     return { cut: this.cut, report: this.report, runs: this.runs };
   }
 
-  /** Until a whole round gains nothing. */
+  /** Repeats until a whole round makes no progress. */
   async shorten(): Promise<void> {
     for (let before: Cut | undefined; before !== this.cut && !this.isOver;) {
       before = this.cut;
@@ -129,7 +129,9 @@ class Search {
     }
   }
 
-  /** The smallest of 1, 2, 4, ... below `present` with which it still fails; after that, one less as long as it does. */
+  /**
+   * Finds the smallest of 1, 2, 4, ... below `present` that still fails, and then decrements it while the run fails.
+   */
   private async lower(what: 'nodes' | 'clients' | 'operations' | 'keys', present: number): Promise<void> {
     let limit = present;
     for (let count = 1; count < limit && !this.isOver; count *= 2) {

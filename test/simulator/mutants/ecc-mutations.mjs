@@ -204,8 +204,8 @@ export const ECC_MUTATIONS = [
     put: 'return !isQuiet(observed);',
   },
   {
-    // A new leader asks a primary to let go and waits for a lease, or for longer than one without a heartbeat, before it takes it
-    // out; what is left to (d) are the leases that the leader before gave behind its back, just when it handed over.
+    // A new leader asks a primary to step down and waits for a lease, or for longer without a heartbeat, before it
+    // removes it. Rule (d) therefore matters only for leases that the previous leader granted just as it handed over.
     name: 'new-leader-takes-primaries-out-at-once',
     world: 'leases',
     rare: true,
@@ -344,7 +344,7 @@ export const ECC_MUTATIONS = [
     put: 'if (segment.length > 0) return true;',
   },
   {
-    // Removal follows within a turn of the upkeep, and the clock has to jump back in between.
+    // Removal follows within one maintenance step, and the clock has to jump back in between.
     name: 'expired-and-not-removed',
     rare: true,
     breaks: 'I2: a miss is answered once the removal is committed',
@@ -381,7 +381,7 @@ export const ECC_MUTATIONS = [
     put: "if (reason !== 'expire') this.writer.remove(records, reason, fragmentsOf);",
   },
   {
-    // Takes a heartbeat that is late by a process life and a leader; seed 437 of the whole cluster had one.
+    // This needs a heartbeat that is delayed across an incarnation and a leader; seed 437 of the whole cluster had one.
     name: 'late-heartbeat-of-an-earlier-life-believed',
     breaks: 'a life of a node takes the place of another only when it is known to live now',
     rare: true,
@@ -475,8 +475,9 @@ export const ECC_MUTATIONS = [
     put: 'heartbeat.packedFrom >= 0 * closed',
   },
   {
-    // A node that is back counts as not through until it is so in every group that it has come back to. Only if the last one comes late enough
-    // is an old report wrong, for as long as the new one is under way. test/cluster/dictionaries/dictionaries.test.ts has it.
+    // A returning node counts as unfinished until it has recompressed every group that it has rejoined. An old report
+    // is wrong only if the last group comes late, and only while the new report is in flight.
+    // test/cluster/dictionaries/dictionaries.test.ts covers it.
     name: 'dictionary-dropped-by-an-old-report',
     rare: true,
     breaks: 'I21: what a node said before it knew what it leads now does not count',
@@ -485,7 +486,8 @@ export const ECC_MUTATIONS = [
     put: 'sinceIndex >= 0 &&',
   },
   {
-    // It has to be back, and to have read the Raft log, before the lease of its life before is over. test/cluster/dictionaries/dictionaries.test.ts has it.
+    // The node has to be back, and to have read the Raft log, before the lease of its previous incarnation expires.
+    // test/cluster/dictionaries/dictionaries.test.ts covers it.
     name: 'dictionary-dropped-when-a-node-begins-anew',
     rare: true,
     breaks: 'I21: the next life of a node does not speak for the one that the map has',
@@ -494,8 +496,8 @@ export const ECC_MUTATIONS = [
     put: 'incarnations !== undefined &&',
   },
   {
-    // A link has to stall just when the last old value is replaced, and for as long as it takes to drop the dictionary; then the primary has to go.
-    // test/actors/ecc/partition/partition-maintenance.test.ts has it.
+    // A link has to stall from the replacement of the last old value until the dictionary is dropped, and then the
+    // primary has to fail. test/actors/ecc/partition/partition-maintenance.test.ts covers it.
     name: 'dictionary-dropped-before-the-last-use-is-gone-everywhere',
     rare: true,
     breaks: 'I21: a primary is through when what has replaced the old values is committed',

@@ -20,11 +20,11 @@ import { drawRaftParameters } from '../scenario/raft-parameters.js';
 
 export interface HuntOutcome {
   readonly caught: boolean;
-  /** Runs until the bug was noticed, or all. */
+  /** The number of runs until the bug was detected, or of all runs. */
   readonly seeds: number;
-  /** The seed that noticed it. */
+  /** The seed that detected it. */
   readonly seed: number | undefined;
-  /** Which invariant was broken, or how else it was noticed. */
+  /** The violated invariant, or another sign of the bug. */
   readonly how: string;
 }
 
@@ -38,7 +38,7 @@ const CODES = [
 /** Virtual time of one seed of the simulation of leases. */
 const LEASES_MS = 20_000;
 
-/** How the run of a seed was noticed to be broken; undefined if it passed. */
+/** Returns how the run of a seed failed, or undefined if it passed. */
 async function noticed(mode: string, seed: number): Promise<string | undefined> {
   const [k, m] = CODES[seed % CODES.length] ?? CODES[0];
   if (mode === 'group') {
@@ -72,7 +72,7 @@ function runTransactions(seed: number): Promise<RunReport> {
   return runWith(seed, { ...drawn, workload: { ...drawn.workload, ...quiet, transactionClients: 8 } });
 }
 
-/** Few keys, which are all held, and written seldom enough for their copies to live through mishaps. */
+/** Uses few keys, which are all cached, and written seldom enough for their copies to survive faults. */
 function runNear(seed: number): Promise<RunReport> {
   const drawn = drawParameters(seed, 'ecc');
   const keys = Math.min(drawn.workload.keys, 12);
@@ -88,7 +88,7 @@ function runNear(seed: number): Promise<RunReport> {
   return runWith(seed, { ...drawn, workload, ecc: drawn.ecc && { ...drawn.ecc, clocksStandStill: false } });
 }
 
-/** What `play` fails with, cut short. */
+/** Returns the truncated error of `play`. */
 function thrown(play: () => void): string | undefined {
   try {
     play();

@@ -10,7 +10,7 @@
  * `rare`: it takes thousands of seeds, so it is hunted only by name, or with --rare.
  */
 
-/** Writes that take a while, as on a thread of their own; `early` runs before they are durable. */
+/** Makes writes take a while, as on a separate thread. `early` runs before they are durable. */
 const lateWrites = (early) => ({
   file: 'src/actors/raft-state-machine.ts',
   find: '  private append(write: StorageAppend): boolean {',

@@ -21,7 +21,7 @@ export interface LineLinkDeps {
 }
 
 export class LineLink implements WaitQueueOwner {
-  /** The asking end has noticed that it is broken. */
+  /** Called when the connecting end notices that the link is broken. */
   isOver = false;
   private isBroken = false;
   private readonly deps: LineLinkDeps;
@@ -63,7 +63,7 @@ export class LineLink implements WaitQueueOwner {
     });
   }
 
-  /** Each end notices in its own time: a client may stand in a line twice for a while. */
+  /** Each end notices after its own delay, so a client may be queued twice for a while. */
   private break(): void {
     if (this.isBroken) return;
     this.isBroken = true;

@@ -39,16 +39,16 @@ interface Waiting {
 }
 
 export class QueueClients {
-  /** What is waited for at the end; undefined when all is well. */
+  /** What the end of the run still waits for, or undefined. */
   problem: string | undefined;
   private readonly world: World;
   private readonly prng: Prng;
   private readonly nodes = new WeakMap<Life, QueueNode>();
   private readonly history = new HistoryRecorder<QueueInput, QueueResult>();
-  /** In the order in which they began. */
+  /** The blocked clients, in the order in which they started waiting. */
   private readonly waiting = new Set<Waiting>();
   private readonly expired = new Set<string>();
-  /** Clients that have not gone home. */
+  /** The number of clients that have not finished. */
   private atWork = 0;
   private numbers = 0;
   private isStopped = false;
@@ -58,7 +58,7 @@ export class QueueClients {
     this.prng = prng;
   }
 
-  /** None where keys may go by themselves, or the plain store stands in, which tells of no changes. */
+  /** There are none if keys may be evicted, or with the Map store, which reports no changes. */
   private get workers(): number {
     const { workload, memoryRules, ecc, store } = this.world.parameters;
     const keepsAll = memoryRules.every(({ maxBytes }) => maxBytes === Infinity) && ecc?.loss === undefined;
@@ -86,7 +86,7 @@ export class QueueClients {
     life.watch.listen('x', ({ key }) => this.onExpired(toLatin1(key), life.host));
   }
 
-  /** Everything is healed: nobody begins anything, and those who wait are served. */
+  /** Called when everything is healed. No client starts anything, and the blocked ones are served. */
   async finish(): Promise<void> {
     const { world, waiting } = this;
     this.isStopped = true;
@@ -114,7 +114,7 @@ export class QueueClients {
     const [first] = waiting;
     if (first === undefined) return;
     const [count, beganMs] = [waiting.size, world.time.nowMs];
-    // Those who began in the same moment may be served in any order.
+    // Clients that started waiting at the same time may be served in any order.
     const oldest = [...waiting].filter(({ sinceMs }) => sinceMs === first.sinceMs);
     // A client that is slow to handle its wake-up is skipped, with all clients of its node, until the wait queue hears
     // from it.
@@ -124,7 +124,7 @@ export class QueueClients {
     await this.push('the last', first.node);
     await this.untilTaken();
     for (const each of forget) each();
-    // Whoever takes a second is passed over.
+    // A client that takes a second is skipped.
     if (!isQuiescent || waiting.size === count || world.time.nowMs - beganMs > 900) return;
     const isPassedOver = oldest.every((one) => waiting.has(one));
     if (isPassedOver) world.invariants.fail('I24: who has waited longest is served', `not ${first.client}`);
@@ -162,7 +162,7 @@ export class QueueClients {
     this.atWork--;
   }
 
-  /** Not while something lies there: another push would wake whoever was forgotten. */
+  /** No element is pushed while the list has one, because that would wake a forgotten client. */
   private async produce(client: string, node: QueueNode): Promise<void> {
     if ((await node.hasElements()) !== false) return;
     await Promise.all(Array.from({ length: this.prng.between(1, 2) }, () => this.push(client, node)));

@@ -3,7 +3,7 @@ import type { Model } from '../../checker/model.js';
 
 export type QueueInput = { readonly type: 'push'; readonly element: string } | { readonly type: 'pop' };
 
-/** Of a push the length afterwards, of a pop the element. */
+/** The new length for a push, or the element for a pop. */
 export type QueueResult = number | string | null;
 
 const inputKey = (input: QueueInput): string => (input.type === 'push' ? `push ${input.element}` : 'pop');

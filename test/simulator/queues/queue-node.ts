@@ -56,7 +56,7 @@ export class QueueNode {
     this.waits = new Waits({ topology: life.topology, scheduler: this.thread, keeperAt });
   }
 
-  /** What `work` comes to on the main thread; undefined if the process ends before. */
+  /** Resolves with the result of `work` on the main thread, or undefined if the process exits first. */
   run<Result>(work: () => Promise<Result>): Promise<Result | undefined> {
     return runOn(this.thread, work);
   }
@@ -65,13 +65,13 @@ export class QueueNode {
     return askLife(this.life, request);
   }
 
-  /** Undefined: it cannot be told now. */
+  /** Returns undefined if it is not known now. */
   async hasElements(key = QUEUE): Promise<boolean | undefined> {
     const reply = await this.ask(probeOf(key, 'list'));
     return reply instanceof DcacheError ? undefined : reply.type === 'get' && reply.value !== null;
   }
 
-  /** @param args behind the key */
+  /** @param args The arguments after the key. */
   async command(name: string, ...args: readonly string[]): Promise<QueueResult | DcacheError> {
     const commands = [[fromLatin1(name), QUEUE, ...args.map(padded)]];
     const script = { program: encodeCommands({ watched: [], commands, protocol: 2 }), readsOnly: false };

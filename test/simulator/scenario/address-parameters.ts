@@ -5,7 +5,7 @@ import type { Draw } from './draw.js';
 export type Neighbour = 'none' | 'founded' | 'moves in';
 
 export interface AddressParameters {
-  /** Of the starts of a process, those on another machine than before. */
+  /** The share of process starts that are on another machine than before. */
   readonly movingPercent: number;
   readonly neighbour: Neighbour;
 }

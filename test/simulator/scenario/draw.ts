@@ -15,13 +15,13 @@ export class Draw {
     this.high = prng.uint32() >>> 11;
   }
 
-  /** A stream of random numbers of its own. */
+  /** Returns a separate random stream. */
   stream(name: string): Prng {
     const hash = Number.parseInt(new Fnv32().text(name).hex(), 16);
     return new Prng(this.high * 2 ** 32 + ((this.low ^ hash) >>> 0));
   }
 
-  /** One of `values`; what is named twice is drawn twice as often. */
+  /** Draws one of `values`. A repeated value is drawn more often. */
   one<T>(name: string, ...values: readonly T[]): T {
     return this.stream(name).pick(values);
   }
@@ -31,7 +31,7 @@ export class Draw {
     return this.stream(name).between(low, high);
   }
 
-  /** True in so many percent of the seeds. */
+  /** Returns true for that percentage of the seeds. */
   percent(name: string, percent: number): boolean {
     return this.stream(name).chance(percent, 100);
   }

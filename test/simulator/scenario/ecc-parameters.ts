@@ -31,14 +31,14 @@ import { drawWorkload, type WorkloadParameters } from './workload-parameters.js'
 export interface DataLinkParameters {
   readonly minDelayMs: number;
   readonly maxDelayMs: number;
-  /** A connection that lets nothing through breaks after so long: between these. */
+  /** The range of times after which a blocked connection breaks. */
   readonly minBreakMs: number;
   readonly maxBreakMs: number;
-  /** What a socket takes without being read from. */
+  /** The bytes that a socket buffers without being read. */
   readonly socketBytes: number;
 }
 
-/** Of a run in which nodes keep journals. */
+/** The parameters of a run in which nodes keep journals. */
 export interface JournalParameters {
   /** Ascending, from 0; the last is `always` or `everysec`. */
   readonly settings: readonly { readonly atMs: number; readonly persist: Persist }[];
@@ -50,7 +50,7 @@ export interface JournalParameters {
 }
 
 export interface EccParameters {
-  /** Undefined: values are written at a stop only. */
+  /** If it is undefined, data is written only at a stop. */
   readonly journals?: JournalParameters | undefined;
   readonly code: Code;
   readonly timings: EccTimings;
@@ -58,28 +58,31 @@ export interface EccParameters {
   /** Two of the longest fit the largest segment. */
   readonly maxKeyBytes: number;
   readonly dataLinks: DataLinkParameters;
-  /** Longest that a rebuild takes in the codec pool. */
+  /** The maximum duration of a rebuild in the codec pool. */
   readonly maxRebuildMs: number;
   /** Bytes a second that a node sends to learners. */
   readonly recoveryRate: number;
-  /** In a run in which more is lost than is promised: who declares it. Undefined in others, where it may not come to that. */
+  /**
+   * Who declares the loss in a run that exceeds the fault tolerance. It is undefined in other runs, which must not
+   * exceed it.
+   */
   readonly loss: 'person' | 'policy' | undefined;
-  /** How long a node is away until others get its places; 0: for ever. */
+  /** How long a node is down before its positions are reassigned, or 0 for never. */
   readonly replaceAfterMs: number;
-  /** What nodes say of their places: so many times as much memory as they take, and that so many processors are busy. */
+  /** What nodes report about their positions: a multiple of their real memory, and this number of busy cores. */
   readonly placeLoads: { readonly times: number; readonly processors: number };
-  /** Over which the nodes are spread, by turns. */
+  /** The number of zones, to which nodes are assigned round-robin. */
   readonly zones: number;
   /** The last nodes, which are not founders. They join as the founders' workers, or as announced nodes. */
   readonly joiners?: { readonly count: number; readonly as: 'workers' | 'nodes' };
-  /** Of those that the cluster begins with. */
+  /** The number of initial nodes. */
   readonly groupsPerNode: number;
-  /** A paused node is a paused machine, whose clock stands still: leases say nothing, and reads are confirmed. */
+  /** Whether a pause also stops the machine's clock, so that leases prove nothing and reads are confirmed. */
   readonly clocksStandStill: boolean;
 }
 
 const KIB = 1024;
-/** Names in a run that has small segments only. */
+/** The key names of a run that has only small segments. */
 const SHORT_KEY_BYTES = 1_024;
 
 const SIZES = [1, 2, 3, 3, 4, 4, 5, 5, 5, 5, 6, 6] as const;
@@ -100,10 +103,10 @@ export function drawEccParameters(draw: Draw): Parameters {
   const afterMs = stopsAll || journals !== undefined ? AFTER_STOP_MS : 0;
   const safetyMs = calmMs + draw.one('safety phase', 1_500, 3_000, 5_000) + afterMs;
   const eviction = drawEviction(draw, code);
-  // Checkers look at each group after each flush.
+  // Checkers inspect each group after each flush.
   const mayHaveMany = eviction === undefined && (journals === undefined || nodes <= 4);
   const groupsPerNode = mayHaveMany ? draw.one('groups a node', 1, 1, 1, 4) : 1;
-  // Where values are evicted, members are to be out meanwhile.
+  // Members should be down while values are evicted.
   const trouble = eviction === undefined ? draw.one<Trouble>('trouble', ...TROUBLES, 'losses') : 'both';
   const faults = drawEccFaults(draw, trouble);
   const layout = eviction?.layout ?? drawLayout(draw);
@@ -171,15 +174,13 @@ export function drawEccParameters(draw: Draw): Parameters {
   };
 }
 
-/** A run in which there is more than the nodes may hold, so that values are evicted. */
+/** A run that writes more than the nodes may hold, so that values are evicted. */
 interface Eviction {
   readonly layout: SegmentLayout;
   readonly memoryRules: readonly MemoryRules[];
 }
 
-/**
- * As on a real node the least cap follows from the layout: it is small where the largest segment is.
- */
+/** As on a real node, the minimum memory limit follows from the layout, and is small if the largest segment is. */
 function drawEviction(draw: Draw, { k, m }: Code): Eviction | undefined {
   if (!draw.percent('values are evicted', 10)) return undefined;
   const largest = { count: MAX_SEGMENTS, bytes: 16 * KIB };
@@ -192,17 +193,17 @@ function drawEviction(draw: Draw, { k, m }: Code): Eviction | undefined {
   );
   const minBytes = minMemoryLimitBytes({ k, m, layout });
   const policy = draw.one<EvictionPolicy>('eviction', 'lru', 'lru', 'ttl');
-  // One for all: a node that comes back with less than it had cannot hold its part, and says so for minutes.
+  // All nodes have the same limit, because a node that returns with less cannot hold its share for minutes.
   return { layout, memoryRules: [{ maxBytes: minBytes + draw.one('cap', 0, 0, 128 * KIB), policy }] };
 }
 
-/** Late enough for something to be there, mostly early enough for the rest of the run to be about what follows. */
+/** The loss comes late enough for data to exist, and mostly early enough for the run to cover its consequences. */
 function drawLoss(draw: Draw, calmMs: number, safetyMs: number): Strike {
   const atMs = draw.between('time of the loss', calmMs + 500, Math.max(calmMs + 500, safetyMs - 200));
   return { atMs, fault: 'more lost than is promised', victim: 0, seed: draw.stream('loss').uint32() };
 }
 
-/** For the nodes to come back, and clients to ask them. */
+/** The time for the nodes to return and serve clients. */
 const AFTER_STOP_MS = 2_500;
 
 function drawStop(draw: Draw, calmMs: number, safetyMs: number): Strike {
@@ -210,7 +211,7 @@ function drawStop(draw: Draw, calmMs: number, safetyMs: number): Strike {
   return { atMs, fault: ALL_STOPPED, victim: 0, seed: draw.stream('stop').uint32() };
 }
 
-/** Where something may be undone: only the history knows how to allow for that, and it has no other requests than these. */
+/** If writes may be undone, only the history can allow for that, and it has only these kinds of requests. */
 const IN_THE_HISTORY: Partial<WorkloadParameters> = {
   expiringPercent: 0,
   twinsPercent: 0,
@@ -243,13 +244,13 @@ function drawPowerCut(draw: Draw, nodes: number, calmMs: number, safetyMs: numbe
     ...prng.pick<readonly FaultKind[]>([[DISK_FULL], [DISK_HUNG], [], []]),
   ];
   return faults.map((fault) => {
-    // A disk fails early: after a power cut it takes long until its groups can do without it.
+    // A disk fails early, because after a power cut it takes long until its groups can do without it.
     const atMs = fault !== POWER_CUT ? prng.between(500, 1_000) : prng.between(calmMs + 800, safetyMs - 1_000);
     return { atMs, fault, victim: prng.below(nodes), seed: prng.uint32() };
   });
 }
 
-/** Some, since a zone crashes only where that is borne just then. */
+/** There are several, since a zone crashes only if that is tolerated at the time. */
 function drawZoneLosses(draw: Draw, nodes: number, calmMs: number, safetyMs: number): readonly Strike[] {
   const prng = draw.stream('zones that crash');
   return Array.from({ length: 4 }, () => {
@@ -258,7 +259,10 @@ function drawZoneLosses(draw: Draw, nodes: number, calmMs: number, safetyMs: num
   });
 }
 
-/** Few keys that are written over and over, or many that are mostly read: what is read again after a loss lies in sealed segments. */
+/**
+ * Draws either few keys that are overwritten often, or many that are mostly read, so that reads after a loss hit sealed
+ * segments.
+ */
 function drawEccWorkload(draw: Draw, code: Code, groups: number): WorkloadParameters {
   const keys = draw.one('keys', 1, 4, 12, 40, 80, 80);
   const isStored = keys >= 40;
@@ -277,7 +281,7 @@ function drawEccWorkload(draw: Draw, code: Code, groups: number): WorkloadParame
   };
 }
 
-/** More than fits, written and read for as long as the run goes on. */
+/** Draws more data than fits, which is written and read throughout the run. */
 function drawTooMuch(draw: Draw, { memoryRules }: Eviction, code: Code, groups: number): WorkloadParameters {
   const keys = draw.one('keys of too much', 200, 300);
   return {
@@ -294,7 +298,7 @@ function drawTooMuch(draw: Draw, { memoryRules }: Eviction, code: Code, groups: 
   };
 }
 
-/** Keys of all partitions, or of one group: few partitions with much in them, whose segments share stripes. */
+/** Draws keys of all partitions, or of one group, whose few large partitions have segments that share stripes. */
 function drawKeyNames(draw: Draw, { k }: Code, groups: number, count: number): readonly string[] {
   const chosen = draw.one('groups with keys', groups, 1, 1);
   const names: string[] = [];
@@ -305,10 +309,10 @@ function drawKeyNames(draw: Draw, { k }: Code, groups: number, count: number): r
   return names;
 }
 
-/** As the defaults or anything else that k <= n < 2k allows. */
+/** Draws the default code, or any other with k <= n < 2k. */
 function drawCode(draw: Draw, nodes: number): Code {
   if (draw.percent('usual code', 67)) return defaultCode(nodes);
-  // Without parity nothing can fail, so little is tried.
+  // Without parity no failure is tolerated, so few are injected.
   const leastParity = nodes > 2 && draw.percent('parity', 90) ? 1 : 0;
   const codes: Code[] = [];
   for (let k = 1; k <= nodes; k++) {
@@ -318,8 +322,8 @@ function drawCode(draw: Draw, nodes: number): Code {
 }
 
 /**
- * Nodes are seldom allowed to lose their memory while others are held up, so a run goes for one or the other, or both. Losses
- * follow one another as fast as nodes can be brought back; what holds nodes up leaves time to work in between.
+ * Nodes may seldom lose their memory while others are stalled, so a run focuses on one of these or on both. Losses
+ * follow one another as fast as nodes can return, whereas stalls leave time for work in between.
  */
 function drawEccFaults(draw: Draw, trouble: Trouble): FaultParameters {
   const loses = trouble === 'losses';
@@ -333,7 +337,7 @@ function drawEccFaults(draw: Draw, trouble: Trouble): FaultParameters {
       : draw.one('longest mishap', 300, 1_000, 3_000, 5_000),
     leaderPercent: draw.one('leaders struck', 10, 30, 60),
     kinds: drawKinds(draw, kinds, draw.one('kinds of mishaps', 30, 60, 90)),
-    // Of two clocks that are off in opposite directions; below what leases allow for.
+    // This is the drift between two clocks that err in opposite directions. It is below what leases tolerate.
     driftPercent: draw.one('drift', 0, 1, 4),
   };
 }
@@ -347,7 +351,10 @@ function drawTimings(draw: Draw, minElectionTimeoutMs: number): EccTimings {
   return { heartbeatMs, leaseMs, driftPercent, heartbeatTimeoutMs, linkTimeoutMs, minElectionTimeoutMs };
 }
 
-/** Mostly no cap; else caps that leave room for a few hundred KiB, not the same at all nodes. */
+/**
+ * Most runs have no memory limit. The others have limits that leave a few hundred KiB for data, and differ between
+ * nodes.
+ */
 function drawMemoryRules(draw: Draw, { k, m }: Code, layout: SegmentLayout): readonly MemoryRules[] {
   const MIB = 1024 * 1024;
   const shape = { k, m, layout };

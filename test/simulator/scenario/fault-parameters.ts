@@ -10,14 +10,14 @@ import type { FaultKind } from '../fault-counts.js';
 import type { Draw } from './draw.js';
 
 export interface FaultParameters {
-  /** Time from one mishap to the next. */
+  /** The time from one fault to the next. */
   readonly minIntervalMs: number;
   readonly maxIntervalMs: number;
-  /** How long one lasts. */
+  /** The duration of a fault. */
   readonly maxDurationMs: number;
-  /** Percentage of the mishaps that pick the leader as their victim. */
+  /** The percentage of faults whose victim is the leader. */
   readonly leaderPercent: number;
-  /** Kinds that there are in this run, with their share. */
+  /** The kinds of faults in this run, with their shares. */
   readonly kinds: readonly WeightedFault[];
   /** Rate of the fastest and slowest monotonic clock, off 1 by at most this many percent. */
   readonly driftPercent: number;
@@ -29,13 +29,13 @@ export interface WeightedFault {
   readonly weight: number;
 }
 
-/** One mishap of a run, or one that was tried: what is not possible when it is due does not happen. */
+/** One scheduled fault. It is skipped if it is not possible when it is due. */
 export interface Strike {
   readonly atMs: number;
   readonly fault: FaultKind;
-  /** Whoever leads then, or a node by its place: 0, 1, ... */
+  /** The leader at that time, or a node by its index. */
   readonly victim: 'leader' | number;
-  /** Of everything else that is drawn for it, its duration for one. */
+  /** The seed of its other parameters, such as its duration. */
   readonly seed: number;
 }
 
@@ -51,7 +51,7 @@ export function drawFaults(draw: Draw, kinds: readonly FaultKind[]): FaultParame
   };
 }
 
-/** Each of `kinds` is there in so many percent of the runs; at least one is, and at least one is not. */
+/** Includes each of `kinds` in that percentage of the runs. At least one is included, and at least one is omitted. */
 export function drawKinds(draw: Draw, kinds: readonly FaultKind[], percent: number): WeightedFault[] {
   const lot = (fault: FaultKind): number => draw.stream(`mishap: ${fault}`).below(10_000);
   const byLot = [...kinds].sort((a, b) => lot(a) - lot(b));
@@ -60,7 +60,7 @@ export function drawKinds(draw: Draw, kinds: readonly FaultKind[], percent: numb
   return byLot.slice(0, count).map((fault) => ({ fault, weight: draw.one(`share: ${fault}`, 1, 2, 4) }));
 }
 
-/** The schedule of a run with so many nodes, within a span of time. */
+/** Draws the schedule of a run with that many nodes, within a time span. */
 export function drawStrikes(
   draw: Draw,
   faults: FaultParameters,

@@ -9,10 +9,10 @@ export interface NetworkParameters {
   readonly lossPerMille: number;
   readonly doublePerMille: number;
   readonly stragglePerMille: number;
-  /** Most by which a straggler is late. */
+  /** The maximum delay of a straggler. */
   readonly straggleMs: number;
   readonly callLossPerMille: number;
-  /** Most that it takes to notice a broken connection. */
+  /** The maximum time to notice a broken connection. */
   readonly maxNoticeMs: number;
 }
 
@@ -30,7 +30,7 @@ export function drawNetwork(draw: Draw): NetworkParameters {
   };
 }
 
-/** Few losses: what they do to heartbeats is that nodes are taken out and come back, again and again. */
+/** Losses are rare, because lost heartbeats make nodes leave and rejoin repeatedly. */
 export function drawNetworkOfLeases(draw: Draw): NetworkParameters {
   return {
     ...drawNetwork(draw),

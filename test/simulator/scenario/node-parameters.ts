@@ -11,7 +11,7 @@ export function drawFlow(draw: Draw): FlowLimits {
     maxAppendBytes,
     maxInflightAppends: draw.one('appends under way', 1, 3, 256),
     maxInflightBytes: maxAppendBytes * draw.one('bytes under way', 1, 16),
-    // As on a real node, what a large value has under way (SIM_PIECES) leaves small writes some room.
+    // As on a real node, the in-flight pieces of a large value (SIM_PIECES) leave capacity for small writes.
     maxUncommittedBytes: draw.one('uncommitted bytes', 8_000, 100_000_000),
     maxCommittedBytesPerReady: draw.one('committed bytes at once', 100, 4_000_000),
   };
@@ -32,7 +32,7 @@ export function drawDisk(draw: Draw): DiskParameters {
   };
 }
 
-/** From one thread of a process to the other. */
+/** The delay between the threads of a process. */
 export function drawHopMs(draw: Draw): number {
   return draw.one('hop', 0.02, 0.2, 2);
 }

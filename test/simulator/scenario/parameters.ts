@@ -22,18 +22,18 @@ export interface DiskParameters {
   readonly maxFileStepMs: number;
 }
 
-/** What the state machines of a run keep their data in. */
+/** The store of the run's state machines. */
 export type StoreKind = 'segments' | 'map';
 
 export interface Parameters {
   readonly mode: Mode;
-  /** Of the random numbers that are drawn while the run goes on; 0 but for a shortened run. */
+  /** Varies the random numbers that are drawn during the run. It is 0 except in a minimized run. */
   readonly salt: number;
   readonly nodes: number;
   readonly store: StoreKind;
   /** Nodes compress values. */
   readonly compresses: boolean;
-  /** What processes are configured with, one each: in raft mode, where those of a leader are in force, none lets a value be evicted. */
+  /** The memory settings of each process. In raft mode the leader's are in force, and none allows eviction. */
   readonly memoryRules: readonly MemoryRules[];
   readonly timings: ControlTimings;
   readonly flow: FlowLimits;
@@ -45,11 +45,11 @@ export interface Parameters {
   readonly disk: DiskParameters;
   readonly workload: WorkloadParameters;
   readonly faults: FaultParameters;
-  /** What goes wrong, in the order of time. */
+  /** The faults in time order. */
   readonly strikes: readonly Strike[];
-  /** From one thread of a process to the other. */
+  /** The delay between the threads of a process. */
   readonly maxHopMs: number;
-  /** Of ecc mode; undefined in raft mode. */
+  /** The parameters of ecc mode, or undefined in raft mode. */
   readonly ecc: EccParameters | undefined;
 }
 

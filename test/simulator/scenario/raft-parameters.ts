@@ -9,9 +9,9 @@ import { drawDisk, drawFlow, drawHopMs, drawSnapshots } from './node-parameters.
 import type { Parameters, StoreKind } from './parameters.js';
 import { drawWorkload, type WorkloadParameters } from './workload-parameters.js';
 
-/** Fills up, so that writes are refused. */
+/** A limit that is reached, so that writes are refused. */
 const TIGHT: MemoryRules = { maxBytes: 300_000, policy: 'noeviction' };
-/** Is never reached, but what is read goes through the log. */
+/** A limit that is never reached, but makes read marks go through the log. */
 const SPACIOUS: MemoryRules = { maxBytes: 2 ** 26, policy: 'lru' };
 
 const SIZES = [1, 2, 3, 3, 3, 3, 3, 4, 5, 5, 5, 7] as const;
@@ -83,7 +83,7 @@ export function drawRaftParameters(
     ecc: undefined,
     memoryRules: draw.one('memory rules', [NO_CAP], [NO_CAP], [SPACIOUS], [NO_CAP, TIGHT, SPACIOUS]),
     store,
-    // The plain store does not know how to read them.
+    // The Map store cannot read them.
     compresses: store === 'segments' && draw.percent('compression', 40),
   };
 }

@@ -4,7 +4,7 @@
  */
 import type { Draw } from './draw.js';
 
-/** Shares of the kinds of writes; 0: there are none in this run. */
+/** The shares of the kinds of writes. A kind with 0 does not occur. */
 export interface WriteMix {
   readonly set: number;
   readonly append: number;
@@ -17,41 +17,41 @@ export interface WorkloadParameters {
   readonly keys: number;
   /** Names of the keys by number; k0, k1, ... where there is none. */
   readonly keyNames: readonly string[];
-  /** Clients begin by writing every key once, so that there is something to lose and to find again. */
+  /** Whether clients first write every key once, so that there is data to lose and to recover. */
   readonly filledFirst: boolean;
   /** Longest pause of a client between two operations. */
   readonly maxThinkMs: number;
   readonly maxValueBytes: number;
-  /** One value in so many is of a size up to that; the others are of a few bytes. */
+  /** One value in this many has a size of up to the maximum. The others have a few bytes. */
   readonly largeOneIn: number;
-  /** Values have a time to live of days, which nobody sees the end of: what evicts by expiry may take any of them. */
+  /** Whether values have a TTL of days, which never expires in a run but lets the `ttl` policy evict any of them. */
   readonly mortal: boolean;
   readonly timeoutMs: number;
-  /** How often a client tries elsewhere what is definitely not done. */
+  /** How often a client retries on another node a request that was definitely not applied. */
   readonly maxRetries: number;
   readonly readPercent: number;
   readonly writes: WriteMix;
-  /** Of the sets and deletes. */
+  /** The percentage of sets and deletes with a condition. */
   readonly conditionPercent: number;
   /** Requests about keys with a time to live, which are not part of the history. */
   readonly expiringPercent: number;
   /** Transactions about pairs of keys (twins.ts), which are not part of the history either. */
   readonly twinsPercent: number;
-  /** Requests of those who compute what they have missed (makers.ts), which are not part of the history either. */
+  /** Requests that compute a value after a miss (makers.ts), which are not part of the history either. */
   readonly makersPercent: number;
   /** Requests about hashes (hashes.ts). */
   readonly hashesPercent: number;
-  /** What is done with several databases (databases.ts). */
+  /** Requests that use several databases (databases.ts). */
   readonly databasesPercent: number;
   /** Operations that are sent as scripts in addition to the usual few. Most of them write nothing (I39). */
   readonly scriptsPercent: number;
-  /** Further clients, who wait for the elements of a list (queues/). */
+  /** Additional clients that block for the elements of a list (queues/). */
   readonly queueWorkers: number;
-  /** Further clients, who have a near cache (ecc/near-readers.ts); in ecc mode. */
+  /** Additional clients with a near cache, in ecc mode (ecc/near-readers.ts). */
   readonly nearReaders: number;
-  /** Further clients, whose transactions span partitions (transaction-clients.ts); in ecc mode. */
+  /** Additional clients whose transactions span partitions, in ecc mode (transaction-clients.ts). */
   readonly transactionClients: number;
-  /** How many operations each client asks for, filling apart, until everything is healed. */
+  /** The number of operations per client before everything is healed, excluding the initial fill. */
   readonly maxOperations: number;
 }
 

@@ -86,7 +86,7 @@ describe('a transaction', () => {
 
   test('that would rewrite large fields repeatedly is refused without effect', () => {
     change({ type: 'set', fields: [fieldNamed(0, 'x'.repeat(900_000))] });
-    // The field of the first bucket is there whatever else comes to it.
+    // The field stays in the first bucket whatever else is added to it.
     const among = Array.from({ length: 4_000 }, (_, i) => [
       setOne(i + 1),
       { type: 'inspect', key: KEY } satisfies KeyRequest,

@@ -39,7 +39,7 @@ function locationsOf(index: HashIndex, tag: number): number[] {
   return locations;
 }
 
-/** Tags as they come, at both ends, in one place, and all the same. */
+/** Generates tags that are random, at both ends of the range, clustered, or all equal. */
 const tagKinds: Record<string, (prng: Prng) => number> = {
   uniform: (prng) => prng.uint32() | 0,
   highest: (prng) => 0x7fffffff - prng.below(3),

@@ -50,7 +50,7 @@ function restored(store: KvStore, empty: KvStore): KvStore {
   return empty;
 }
 
-/** As it comes out of the log. */
+/** Returns the write after a round trip through the log's encoding. */
 const logged = (write: LoggedWrite): LoggedWrite => {
   const batch = { timeMs: 1, memoryRules: undefined, readMarks: [], writes: [write] };
   return decodeWriteBatch(encodeWriteBatch(batch)).writes[0] ?? write;

@@ -49,7 +49,7 @@ const stateOf = (store: SegmentKvStore, key = KEY): unknown => {
   ];
 };
 
-/** About hashes and sets. */
+/** Generates requests for hashes and sets. */
 function withKind(request: KeyRequest, of: Collection): KeyRequest {
   if (request.type === 'change-hash') return { ...request, change: { ...request.change, of } };
   const hash = request.type === 'get' ? request.hash : undefined;

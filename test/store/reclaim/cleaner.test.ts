@@ -21,7 +21,7 @@ it('a small store moves little while it is written to, and releases the memory w
     }
   }
   expect(atRest.cleaner.movedBytes).toBeLessThan(atOnce.cleaner.movedBytes / 4);
-  // What may be dead, and the segment that is being cleaned.
+  // This allows for the tolerated dead bytes and the segment that is being cleaned.
   expect(mostDead).toBeLessThan(64 * 1024);
 
   while (atRest.cleaner.stepInOne(100_000));

@@ -148,7 +148,7 @@ it('a bit that flips in the length of a dead record aborts the eviction of its s
   const view = new RecordView();
   view.read(segment.bytes, offset);
   store.delete(view.key().slice(), 0);
-  // Of the length of its value.
+  // The bit is in the length of its value.
   segment.bytes[offset + 3] = (segment.bytes[offset + 3] ?? 0) ^ 0x40;
   for (let calls = 0; calls < 30 && segment.isRaw; calls++) evictor.evictColdest(false);
   expect(segment.isRaw).toBe(false);

@@ -25,7 +25,7 @@ const KEY_COUNT = 40;
 const KEYS = Array.from({ length: KEY_COUNT }, (_, i) => (i % 13 === 0 ? patterned(300 + i, i) : bytes(`key-${i}`)));
 
 const key = fc.nat({ max: KEY_COUNT - 1 });
-// From nothing to several segments of 8 KiB; mostly small.
+// The sizes range from zero to several segments of 8 KiB, and are mostly small.
 const size = fc.oneof(
   { weight: 6, arbitrary: fc.integer({ min: 0, max: 300 }) },
   { weight: 2, arbitrary: fc.integer({ min: 300, max: 2000 }) },
@@ -63,7 +63,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 );
 const steps = fc.array(step, { minLength: 50, maxLength: 250, size: 'max' });
 
-/** For what is compared after every step: `expect` costs microseconds, and is asked to say what is wrong. */
+/** A fast comparison for every step. `expect` costs microseconds, so it is called only to describe a difference. */
 function expectSame(actual: boolean, expected: boolean): void {
   if (actual !== expected) expect(actual).toBe(expected);
 }
@@ -72,7 +72,7 @@ function expectAtMost(actual: number, most: number): void {
   if (!(actual <= most)) expect(actual).toBeLessThanOrEqual(most);
 }
 
-/** Plays steps on a store and on the model beside it and compares every answer. */
+/** Runs steps on a store and on the model, and compares every reply. */
 class Play {
   readonly store: SegmentStore;
   readonly model = new MapModel();
@@ -127,7 +127,7 @@ class Play {
     this.syncEvicted();
   }
 
-  /** A change that the cap refuses has changed nothing. */
+  /** A change that the memory limit refuses has no effect. */
   private orRefused(change: () => void): void {
     try {
       change();
@@ -145,7 +145,7 @@ class Play {
     this.syncEvicted();
     this.orRefused(() => {
       const done = this.store.setExpiry(name, expiresAtMs, ++this.version, this.nowMs);
-      // Making room for it may have evicted the value itself.
+      // Freeing memory for it may have evicted the value itself.
       if (!done && this.store.cap.policy !== 'noeviction') this.syncEvicted();
       expect(this.model.setExpiry(name, expiresAtMs, this.version, this.nowMs)).toBe(done);
     });
@@ -168,7 +168,7 @@ class Play {
     return { type, version: this.version % 2 === 0 ? current : current + 1 };
   }
 
-  /** Under an evicting policy, values may end at any change: the model is told which. */
+  /** Under an eviction policy, any change may evict values, so the model is updated to match. */
   private syncEvicted(): void {
     if (this.store.cap.policy === 'noeviction') return;
     for (const entry of this.model.live()) {
@@ -214,7 +214,7 @@ function check(makeStore: () => SegmentStore, tries: number, afterEach: (play: P
   );
 }
 
-/** Counters against a count. */
+/** Compares the counters with a recount. */
 function auditStore(store: SegmentStore): void {
   const partition = store.partition;
   let live = 0;
@@ -321,7 +321,7 @@ describe('replicas', () => {
       fc.property(steps, fc.constantFrom<EvictionPolicy>('noeviction', 'lru', 'ttl'), (list, policy) => {
         const one = new Play(smallStore({ maxBytes: 120_000, policy }));
         const other = new Play(smallStore({ maxBytes: 120_000, policy }));
-        // The other's pool is used by somebody else as well, and its readers pin segments for ever.
+        // The other store's pool has another user, and its readers pin segments indefinitely.
         const foreign = other.store.pool.allocate(8192);
         for (const each of list) {
           one.step(each);

@@ -23,7 +23,7 @@ function valueOf(store: SegmentStore, key: Uint8Array, nowMs = 0): Uint8Array | 
   return store.lookUp(key, nowMs) === 'hit' ? store.entry.value().slice() : undefined;
 }
 
-/** Memory of the segments, from the first record to the end of the room that is taken. */
+/** Returns the allocated bytes of the segments. */
 function segmentBytes(store: SegmentStore): number {
   const { liveBytes, deadBytes, unusedBytes } = accountOf(store);
   return liveBytes + deadBytes + unusedBytes;
@@ -220,7 +220,7 @@ describe('the memory limit', () => {
     }
     expect(store.lookUp(hash, 0)).toBe('hit');
     expect(store.hashes.found(hash).fieldCount).toBe(10_000);
-    // Nobody reads it any more.
+    // The key is not read any more.
     for (let i = 0; i < 20_000; i++) store.set(bytes(`key ${i}`), patterned(1_000, i), 30_000 + i, 0);
     expect(store.lookUp(hash, 0)).toBe('miss');
   });

@@ -124,7 +124,7 @@ describe('the slab pool', () => {
     const regionsOfSlab = SLAB_BYTES / (256 * KIB);
     const blocks = Array.from({ length: 4 * regionsOfSlab }, () => pool.allocate(256 * KIB));
     expect(pool.slabBytes).toBe(4 * SLAB_BYTES);
-    // An empty slab stays for what comes next while the others are full.
+    // An empty slab is kept for later allocations while the others are full.
     for (const block of blocks.splice(3 * regionsOfSlab)) pool.free(block);
     expect([pool.slabBytes, pool.regionBytes]).toEqual([4 * SLAB_BYTES, 3 * SLAB_BYTES]);
     for (const block of blocks.splice(regionsOfSlab / 2)) pool.free(block);

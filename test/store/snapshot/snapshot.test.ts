@@ -82,7 +82,7 @@ describe('a snapshot', () => {
           for (const one of stores) one.set(bytes(`key-${key}`), patterned(400, key), version, nowMs, expiresAtMs);
         }
       };
-      // The search for what is due ends at a high number, and then nothing is left there.
+      // The search for expired keys stops at a high segment number, which is then freed.
       setAll([store], 200, 1000, 1100);
       for (let i = 0; i < 50; i++) store.tick(1300, 100_000);
       setAll([store], 60, 2000, 0);

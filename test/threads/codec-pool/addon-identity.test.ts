@@ -54,7 +54,7 @@ function byPacket(width: number, bands: readonly number[], shard: Uint8Array): U
   );
 }
 
-/** The shard whose bytes are, in our bands, at the places where those of `shard` are in the addon's. */
+/** Moves the bytes of `shard` from the addon's bands to the corresponding offsets in ours. */
 function fromBands(code: ErasureCode, shard: Uint8Array): Uint8Array {
   const width = code.packetsPerShard;
   const packets = byPacket(width, addonBands(code, shard.length), shard);

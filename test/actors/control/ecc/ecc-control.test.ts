@@ -200,7 +200,7 @@ test('serving needs k nodes, and at least a majority', () => {
 });
 
 describe('a node that is removed from the cluster', () => {
-  /** Settles without being waited for. */
+  /** Tracks the outcome of a promise without awaiting it. */
   const removing = ({ self }: EccNode): { outcome: string } => {
     const removal = { outcome: '' };
     cluster.leader.control.removeNode(self.nodeId).then(
@@ -267,7 +267,7 @@ describe('a node that is removed from the cluster', () => {
 test('a leader finds a successor even just after it has reset its record of active peers', async () => {
   await cluster.settle();
   const { leader } = cluster;
-  // Connections stand, and answers are late.
+  // The connections stay open, but replies are late.
   cluster.deliver = () => undefined;
   await cluster.scheduler.advance(minElectionTimeoutMs);
   expect(leader.control.handOverLeadership()).toBe(true);

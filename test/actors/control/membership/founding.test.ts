@@ -11,7 +11,7 @@ import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
 
 const ADMITTED: JoinAnswer = { type: 'admitted', raftId: 4 as RaftId, clusterId: CLUSTER, founders: [1, 2, 3] };
 
-/** Who answers what, by control address. */
+/** The replies, by control address. */
 class ScriptedPeers implements Pick<PeerTransport, 'hello' | 'join'> {
   readonly hellos = new Map<string, NodeIdentity | DcacheError>();
   readonly joins = new Map<string, JoinAnswer | DcacheError>();

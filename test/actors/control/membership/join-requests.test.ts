@@ -10,7 +10,7 @@ import { CLUSTER, nodeIdentity } from '../../../cluster/some-members.js';
 const asking = nodeIdentity('n4', { controlAddress: '10.0.0.4:7204', raftId: 0 });
 const later = { ...asking, incarnation: asking.incarnation + 1 };
 
-/** A leader whose hellos are answered by hand, and which admits everybody. */
+/** Creates a leader that admits every node. The test answers its hello messages. */
 let term: number | undefined;
 let hellos: { readonly address: string; answer(there: NodeIdentity): void; fail(error: Error): void }[];
 let admitted: NodeIdentity[];

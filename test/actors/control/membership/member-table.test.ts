@@ -30,7 +30,6 @@ test("a member's announced address overrides the log until the log has it too", 
   expect(addresses()).toEqual(['10.0.0.2:7202', '127.0.0.1:7203']);
   apply({ type: 'update', member: { ...member(2), controlAddress: '10.0.0.2:7202' } });
   expect(addresses()).toEqual(['10.0.0.2:7202', '127.0.0.1:7203']);
-  // And back again.
   expect(book.onPeerIdentity({ ...moved, controlAddress: '127.0.0.1:7202' })).toBe(true);
   expect(addresses()).toEqual(['127.0.0.1:7202', '127.0.0.1:7203']);
 });

@@ -12,7 +12,7 @@ beforeEach(async () => {
 
 const names = (): string[] => node.members.list.map(({ nodeId, raftId }) => `${nodeId}=${raftId}`);
 
-/** The outcome of a change, with the scheduler run until it has one. */
+/** Runs the scheduler until the change has an outcome, and returns it. */
 async function settled<T>(change: Promise<T>): Promise<T | { readonly code: string; readonly message: string }> {
   const outcome = change.catch((error: { code: string; message: string }) => error);
   await node.scheduler.settle();

@@ -8,7 +8,7 @@ import { heartbeatOf, TIMINGS } from '../../../cluster/some-observations.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
 
 const MAP = newMap(3, 2);
-/** Of n1 to n6: n2 has given its places to n6. */
+/** The map of n1 to n6 after n2 has handed its positions to n6. */
 const EMPTIED: ClusterMap = {
   ...MAP,
   groups: MAP.groups.map((group) => ({
@@ -24,7 +24,7 @@ let monitor: NodeObserver;
 let deps: Omit<NodeObserverDeps, 'leadsSinceMs' | 'patience' | 'term'>;
 let office: NodeDrains;
 let map: ClusterMap;
-/** Of each removal that the office has begun: how it ends. */
+/** Settles each removal that has been started. */
 let removals: { done(): void; fail(error: Error): void }[];
 
 beforeEach(() => {
@@ -158,7 +158,7 @@ describe('when other nodes have capacity', () => {
   });
 
   test('a removal waits for an earlier move between other nodes', async () => {
-    // Of n1 to n5 all have a place in each group: while n6 takes one of n1, nothing else can move.
+    // Each of n1 to n5 holds a position in every group, so nothing else can move while n6 takes one from n1.
     map = applyAll(MAP, [{ type: 'begin-move', group: 0, epoch: 1, position: 0, member: life(6) }]);
     office.drain(nodeId, remove).catch(() => undefined);
     for (let tenths = 0; tenths < 100; tenths++) {

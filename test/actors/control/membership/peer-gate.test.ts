@@ -29,7 +29,7 @@ function nodeIdentity(nodeId: string, changed: Partial<NodeIdentity> = {}): Node
 }
 
 let gate: PeerGate;
-/** Whom the node has found by itself, by incarnation. */
+/** The peers that the node has discovered itself, by incarnation. */
 let found: Set<number>;
 beforeEach(() => {
   found = new Set();

@@ -7,7 +7,7 @@ const TICK_MS = 50;
 let scheduler: VirtualScheduler;
 let clock: RaftClock;
 let isLeader: boolean;
-/** Counted from the next one; the tick on which something happens. */
+/** Returns the number of ticks until something happens. */
 let due: number;
 let passed: { readonly atMs: number; readonly count: number }[];
 
@@ -44,7 +44,7 @@ test('elapsed ticks are counted before a message, and due work is left to the ti
   await scheduler.advance(120);
   clock.onMessages();
   expect(passed).toEqual([{ atMs: 120, count: 2 }]);
-  due = 1; // whatever the message was
+  due = 1; // for any message
   await scheduler.advance(29);
   clock.onMessages();
   expect(passed).toHaveLength(1);

@@ -38,7 +38,7 @@ function acknowledge(from: number, index: number): void {
   spares.onHeard({ type: 'append-response', to: 1, from, term, index, rejected: false, hintIndex: 0, hintTerm: 0 });
 }
 
-/** Who is sent that entry at once. */
+/** Returns the followers that are sent the entry at once. */
 const sentTo = (index: number, followers = [2, 3]): number[] =>
   spares.take(followers.map((to) => append(to, index))).map(({ to }) => to);
 
@@ -49,7 +49,7 @@ test('the fastest follower gets entries immediately and the other in batches, un
   expect([sentTo(2), sentTo(3)]).toEqual([[3], [3]]);
   await scheduler.advance(SPELL_MS);
   expect(late).toEqual([append(2, 2, 3)]);
-  // The answer to what was held makes nobody quick.
+  // A reply to a delayed append does not mark a follower as fast.
   acknowledge(2, 3);
   expect(sentTo(4)).toEqual([2, 3]);
 });

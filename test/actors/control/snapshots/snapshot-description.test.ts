@@ -33,13 +33,13 @@ test('dictionaries select a format of their own', () => {
   const bytes = encodeDescription({ ...description, dictionaries });
   expect(bytes[0]).toBe(4);
   expect(decodeDescription(bytes)).toEqual({ ...description, dictionaries });
-  // The numbers of those that are gone are never given again.
+  // The IDs of removed members are never reused.
   const gone = { ...description, dictionaries: { list: [], open: 0, next: 3 } };
   expect(decodeDescription(encodeDescription(gone))).toEqual(gone);
 });
 
 test('a description from before there were maps reads as one with an empty map', () => {
-  // The same bytes, but for the map at the end: its length and an empty one.
+  // The bytes are the same, apart from the length and the empty map at the end.
   const bytes = encodeDescription({ ...description, map: EMPTY_MAP, users: NO_USERS });
   bytes[0] = 1;
   const before = bytes.subarray(0, bytes.length - encodeMap(EMPTY_MAP).length - 1);

@@ -44,7 +44,7 @@ function entry(index: number, bytes = 100): Entry {
   return { term: 1, index, type: 'normal', data: new Uint8Array(bytes) };
 }
 
-/** Entries first..last, appended and committed; whether one of them made a snapshot due. */
+/** Appends and commits entries first..last, and returns whether a snapshot became due. */
 function commit(first: number, last: number): boolean {
   const entries = Array.from({ length: last - first + 1 }, (_, i) => entry(first + i));
   log.append({ hardState: { term: 1, vote: 1, commit: last }, entries, snapshot: undefined });

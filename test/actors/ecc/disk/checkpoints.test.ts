@@ -16,7 +16,7 @@ import { type Outcome, VirtualNodes } from '../virtual-nodes.js';
 
 const MAP: ClusterMap = { ...newMap(3, 2), groups: newMap(3, 2).groups.slice(0, 1) };
 const ALL = [1, 2, 3, 4, 5];
-/** That n1 leads. */
+/** Keys for which n1 is the primary. */
 const KEYS = Array.from({ length: 900 }, (_, i) => bytes(`key-${i}`)).filter(
   (key) => partitionOfSlot(slotOf(key), 1, 3).position === 0,
 );
@@ -30,7 +30,10 @@ async function clusterWith(persist: Persist): Promise<VirtualNodes> {
   return cluster;
 }
 
-/** All nodes lose their power, and the map puts their heirs in. @param folders of some, in place of their own */
+/**
+ * Cuts the power of all nodes, and admits their next incarnations to the map.
+ * @param folders Replaces the data directories of some nodes.
+ */
 async function cutPower(cluster: VirtualNodes, type: 'resume' | 'undo', folders: ValueFiles[] = []): Promise<void> {
   const { map } = cluster.node(1).side;
   const successions = ALL.map((number) => {
@@ -190,7 +193,7 @@ describe('with everysec', () => {
     const { diskRules } = cluster;
     Object.assign(diskRules, { secondMs: 60_000, frameBytes: Infinity, fileBytes: 1_000 });
     await fill(cluster, 'a');
-    // Only n4 cuts one, and flushes for that.
+    // Only n4 writes an image, and flushes for it.
     Object.assign(cluster.node(4).side.checkpoints?.of(0) ?? {}, { isLacking: true });
     await cluster.scheduler.advance(2_000);
     expect(cluster.node(4).values.images.size).toBe(0);
@@ -229,7 +232,7 @@ test('changing the setting to always under load saves the data, and changing it 
   expect(cluster.nodes.map(({ values }) => values.images.size + values.journal.size)).toEqual([0, 0, 0, 0, 0]);
 });
 
-/** Shuts a node down in order, as its shell does. */
+/** Shuts a node down gracefully, as the real process does. */
 async function shutDown(cluster: VirtualNodes, number: number): Promise<void> {
   const { side, disk, values } = cluster.node(number);
   cluster.kill(number);

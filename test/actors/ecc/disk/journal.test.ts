@@ -7,7 +7,10 @@ import { PartitionLog } from '../../../../src/replication/partition-log.js';
 import { MemoryDisk, ValueFiles } from '../../../support/memory-disk.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
 
-/** So many partitions take an entry, and one of them another as soon as that is flushed: how long its flush waits. The disk itself takes 3 ms. */
+/**
+ * Appends an entry to this many partitions, and another to one of them as soon as that is flushed. Returns how long the
+ * second flush waits. The disk takes 3 ms.
+ */
 async function pauseMs(partitions: number, lateMs: number): Promise<number> {
   let flushMs = 3;
   const scheduler = new VirtualScheduler();

@@ -15,7 +15,7 @@ export class FakePartition implements PrimaryPartition {
   serving = true;
   isAlone = false;
   isFull = false;
-  /** Without a cap unless a test says otherwise. */
+  /** The store has no memory limit unless a test sets one. */
   readonly memory = {
     allowanceBytes: Infinity,
     pressure: 'none' as Pressure,

@@ -31,7 +31,7 @@ test('remote segments that cleaning needs are rebuilt one at a time', async () =
   const sealed = [...table.all()].filter(({ state }) => state === 'sealed').map(({ number }) => number);
   expect(sealed.length).toBeGreaterThan(2);
   const bytesOf = new Map(sealed.map((number) => [number, table.get(number).bytes.slice(0, table.get(number).length)]));
-  // As if their values had ended where nobody could clean: at a primary that has folded them.
+  // This simulates values that were removed at an acting primary, which had folded them and could not clean.
   const ended = new RecordRefs();
   const view = new RecordView();
   for (const number of sealed) {
@@ -68,7 +68,7 @@ test('an old dictionary is needed until the log is committed up to where its las
   const value = new TextEncoder().encode('a-'.repeat(60));
   served.committed(set('', { value: packer.pack(value, 1_000), isPacked: true }));
   packer.take([two!], 2);
-  // Whoever takes over without this entry finds the value of before.
+  // A primary that takes over without this entry finds the previous value.
   served.execute(set('x'));
   service.upkeep.step();
   expect(primary.lastIndex).toBe(2);
@@ -80,7 +80,7 @@ test('an old dictionary is needed until the log is committed up to where its las
 test('the dead bytes of transactions are cleaned in steps, and not by the next plain write', () => {
   const { store } = served.primary;
   const { table } = store.partition;
-  // As a real primary has it during each of them.
+  // A real primary is in this state during each of them.
   store.leavesCleaning = true;
   for (let i = 0; i < 1_500; i++) {
     const key = Buffer.from(`key-${i % 2 === 0 ? 'hot' : i % 600}`);

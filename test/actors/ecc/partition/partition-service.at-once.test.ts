@@ -36,12 +36,12 @@ import { bytes, set } from './served-partition.js';
 
 const BACKUP = { nodeId: 'b' as NodeId, incarnation: 1 as Incarnation };
 
-/** A partition with one backup, which acknowledges at the end of each turn. */
+/** Creates a partition with one replica, which acknowledges at the end of each event-loop iteration. */
 class Led {
   readonly effects: Effect[] = [];
   readonly outcomes: unknown[] = [];
   nowMs = 1_000_000;
-  /** Sets that the general way has not seen. */
+  /** The number of sets that bypassed the slow path. */
   atOnce = 0;
   private readonly state: PartitionState;
   private readonly primary: Primary;
@@ -158,7 +158,7 @@ const other = key.chain((key) =>
     { type: 'flush' },
   ),
 );
-/** A number: the turn is over, and so many ms pass. */
+/** A number ends the event-loop iteration and advances the clock by that many milliseconds. */
 const step = fc.oneof(
   { weight: 12, arbitrary: plainSet },
   { weight: 2, arbitrary: other },

@@ -20,7 +20,7 @@ beforeEach(() => {
   holds.promise({ recall: () => recall }, tag);
 });
 
-/** Which of them are answered before the recall is over. All are afterwards. */
+/** Returns which requests are answered before the recall finishes. All are answered afterwards. */
 async function answeredEarly(...requests: KvRequest[]): Promise<boolean[]> {
   const all = requests.map((request) => served.execute(request));
   served.commit();

@@ -171,7 +171,7 @@ describe('a fast-path read', () => {
     expect(atOnce()).toMatchObject({ value: bytes('1') });
     served.wallMs += 10;
     expect(atOnce()).toBeUndefined();
-    // A clock that goes back brings nothing back.
+    // A clock that goes backwards revives no key.
     served.committed(set('1', { key: bytes('other') }));
     served.wallMs -= 10;
     expect(atOnce()).toEqual({ type: 'get', value: null, version: 0 });

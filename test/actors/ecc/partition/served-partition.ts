@@ -24,7 +24,7 @@ import { pendingRequest } from '../../../support/callers.js';
 import { TransactionGate } from '../../../../src/actors/data/transaction-gate.js';
 
 export const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
-/** Of the key `k` unless `changed` says otherwise. */
+/** The request is for the key `k` unless `changed` overrides it. */
 export const set = (value: string, changed: object = {}): KvRequest => ({
   type: 'set',
   key: bytes('k'),
@@ -35,17 +35,17 @@ export const set = (value: string, changed: object = {}): KvRequest => ({
   ...changed,
 });
 export const GET: KvRequest = { type: 'get', key: bytes('k') };
-/** All on one page. */
+/** Scans all keys in one page. */
 export const SCAN = { type: 'scan', prefix: bytes(''), cursor: bytes(''), limit: 100, withValues: true } as const;
 
-/** Segments that were asked for; the test settles it. */
+/** The pending segment fetches, which the test settles. */
 interface Rebuild {
   readonly numbers: readonly number[];
   readonly resolve: () => void;
   readonly reject: (error: DcacheError) => void;
 }
 
-/** What became of a request: its reply or error, undefined while it is open. */
+/** The reply or error of a request, or undefined while it is pending. */
 export interface Tracked {
   outcome: KvReply | DcacheError | undefined;
   readonly pending: PendingRequest;
@@ -71,20 +71,20 @@ export class ServedPartition {
   readonly lease = { isHeld: true };
   readonly watch = new KeyWatch();
   readonly service: PartitionService;
-  /** Segments that are missing whatever is asked, besides those that are. */
+  /** Segments that are reported as missing for every request, besides the really missing ones. */
   needed: readonly number[] = [];
   wallMs = 1_000_000;
-  /** Whether the other members know a flush as one entry. */
+  /** Whether the other members support a flush as one entry. */
   deletesKeysAtomically = true;
-  /** For every set. */
+  /** The admission decision for every set. */
   takesGeneralWay = false;
-  /** Why waiting is of no use. */
+  /** The reason why waiting is futile. */
   shortage: DcacheError | undefined;
   readonly rebuilds: Rebuild[] = [];
-  /** Requests that were not decided here. */
+  /** The requests that this service did not execute. */
   readonly givenBack: PendingRequest[] = [];
   private readonly dropped = new Map<number, Uint8Array>();
-  /** How often there was something new to send. */
+  /** The number of times that new entries were ready to send. */
   changes = 0;
 
   constructor() {
@@ -148,7 +148,7 @@ export class ServedPartition {
     return tracked;
   }
 
-  /** Everything up to `index` is. */
+  /** Commits all entries up to `index`. */
   commit(index = this.primary.lastIndex): void {
     this.primary.commitIndex = index;
     this.service.onProgress();
@@ -159,7 +159,7 @@ export class ServedPartition {
     this.commit();
   }
 
-  /** As at a primary that has folded its segments. */
+  /** Drops the segments' bytes, as an acting primary does after folding them. */
   dropAll(): void {
     const { table } = this.primary.store.partition;
     for (const { number, state } of [...table.all()]) {
@@ -170,7 +170,7 @@ export class ServedPartition {
     }
   }
 
-  /** As if all of that had been rebuilt. */
+  /** Restores those segments, as a rebuild does. */
   giveBackAll(): void {
     for (const [number, bytes] of this.dropped) this.primary.store.partition.restoreBytes(number, bytes);
     this.dropped.clear();

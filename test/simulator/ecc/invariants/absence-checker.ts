@@ -11,17 +11,20 @@ import type { Entry } from '../../../../src/raft/types.js';
 import { Silences } from '../../silences.js';
 import type { MapChange } from './map-checker.js';
 
-/** More than a leader's clock may be ahead. */
+/** This exceeds the maximum drift of a leader's clock. */
 const MAX_DRIFT = 1.1;
 
 /** Covers the election timeout for which a follower counts as active, and the commit of an exchange. */
 const ACTIVE_WITHIN_MS = 1_000;
 
 export interface AbsenceCheckerDeps {
-  /** 0: nobody loses anything for being away. */
+  /** With 0, an absent node loses nothing. */
   readonly replaceAfterMs: number;
   nowMs(): number;
-  /** Whether somebody has taken the node out of the cluster in this run: then it loses its places for that. */
+  /**
+   * Whether the node has been removed from the cluster in this run, in which case it loses its positions for that
+   * reason.
+   */
   isTakenOut(host: string): boolean;
   /** The voters of the configuration before that entry. */
   votersBefore(index: number): readonly number[];
@@ -33,7 +36,7 @@ export class AbsenceChecker {
   private readonly deps: AbsenceCheckerDeps;
   private readonly heartbeats: Silences;
   private readonly answers: Silences;
-  /** By term and node: of each life, in their order, the newest heartbeat that its leader has heard. */
+  /** The newest heartbeat that the leader has received from each incarnation, in order, by term and node. */
   private readonly sequences = new Map<string, Map<number, number>>();
   private lastIndex = 0;
   private demoted = 0;
@@ -44,7 +47,7 @@ export class AbsenceChecker {
     this.answers = new Silences(() => deps.nowMs());
   }
 
-  /** Votes that were taken. */
+  /** The number of revoked votes. */
   get demotions(): number {
     return this.demoted;
   }
@@ -55,8 +58,8 @@ export class AbsenceChecker {
   }
 
   /**
-   * One that may come from an earlier life of its node says nothing: the leader waits for one that knows its term. Nor does one that a later
-   * one has overtaken: its node may have ended since.
+   * A heartbeat that may come from an earlier incarnation is ignored, because the leader waits for one with its term.
+   * So is one that a later heartbeat has overtaken, because its node may have exited since.
    */
   onHeartbeat(host: string, { nodeId, incarnation, sequence, answeredIn }: Heartbeat): void {
     const incarnations = this.sequences.get(`${answeredIn} ${nodeId}`) ?? new Map<number, number>();

@@ -11,9 +11,9 @@ import type { EccLife } from '../ecc-life.js';
 export class CapChecker {
   private readonly cluster: EccCluster;
   private readonly faults: FaultCounts;
-  /** Of lives that have been short of memory. */
+  /** The hosts of the incarnations that have been low on memory. */
   private readonly short = new WeakSet<NodeMemory>();
-  /** The limits of each life at its last check. */
+  /** The limits of each incarnation at its last check. */
   private readonly last = new WeakMap<NodeMemory, { readonly maxBytes: number; readonly limitBytes: number }>();
 
   constructor(cluster: EccCluster, faults: FaultCounts) {
@@ -53,7 +53,10 @@ export class CapChecker {
     this.cluster.fail('I48: the limit in force falls to its target', `${host} goes by ${limitBytes} for ${maxBytes}`);
   }
 
-  /** So that they are kept, and wrong after the next turn if that forgets them too late. Whoever looks at stores makes them be forgotten. */
+  /**
+   * Reads the sums, so that they are cached and would be stale after the next iteration if it invalidated them too
+   * late. Inspecting a store invalidates them.
+   */
   readSums({ memory }: EccLife): number {
     return memory?.isLimited === true ? memory.heldBytes : 0;
   }

@@ -32,7 +32,7 @@ export class DecodabilityChecker {
   private readonly segmentFlips: SegmentFlips;
   private readonly isStrict: (group: Group) => boolean;
   private rebuilt = 0;
-  /** Takes what is found wrong; undefined: that is broken. */
+  /** Receives the findings. If it is undefined, a finding is a violation. */
   private noteGap: ((what: string) => void) | undefined;
 
   constructor({ cluster, codec, layout, flips, segmentFlips, isStrict }: DecodabilityCheckerDeps) {
@@ -49,7 +49,7 @@ export class DecodabilityChecker {
     return this.rebuilt;
   }
 
-  /** @param pick leaves few of all sets of survivors, or all. */
+  /** @param pick Selects some or all of the sets of survivors. */
   check(pick: (sets: readonly (readonly EccLife[])[]) => readonly (readonly EccLife[])[]): void {
     for (const group of this.cluster.map.groups) {
       const members = this.livingMembers(group);
@@ -72,7 +72,10 @@ export class DecodabilityChecker {
     return found;
   }
 
-  /** What keeps the group from being quiet: a member with another configuration, or that has not applied all that its primary has. */
+  /**
+   * Returns why the group is not quiescent: a member has another configuration, or has not applied all that its primary
+   * has.
+   */
   unrest(group: Group): string | undefined {
     const { id, epoch } = group;
     const members = this.livingMembers(group);
@@ -83,7 +86,7 @@ export class DecodabilityChecker {
       const leading = members.find(({ self }) => primary !== undefined && sameMember(self, primary));
       const index = leading?.replicas.get(id)?.primary(position)?.lastIndex;
       for (const life of members) {
-        // What a backup has in its log behind that is of an earlier primary; the next Append drops it.
+        // Later entries in a replica's log are from an earlier primary, and the next Append drops them.
         const applied = life.state(id, position)?.appliedIndex;
         if (applied !== undefined && applied !== index) return `${life.host} has applied ${applied} of ${index}`;
       }
@@ -114,7 +117,7 @@ export class DecodabilityChecker {
     { number, checksum }: SegmentListing,
   ): void {
     const { k } = this.cluster.map;
-    if (survivors.some((life) => this.hasFlip(life, group.id, number))) return; // one of m, until it is mended
+    if (survivors.some((life) => this.hasFlip(life, group.id, number))) return; // counts against m until it is repaired
     const sizeBytes = this.layout.sizeBytes(number);
     const data = Array.from({ length: k }, (_, d) => this.rawSegment(group.id, survivors, d, number, sizeBytes));
     this.rebuilt++;
@@ -151,7 +154,9 @@ export class DecodabilityChecker {
     return 0;
   }
 
-  /** Any survivor's raw bytes of a sealed segment, filled up to the size of its shard; null where there are none. */
+  /**
+   * Returns any survivor's raw bytes of a sealed segment, padded to the size of its shard, or null if there are none.
+   */
   private rawSegment(
     group: number,
     survivors: readonly EccLife[],
@@ -184,7 +189,7 @@ function shardOf(life: EccLife, group: number, number: number): ParityShard[] {
   return [{ index: parity.parityIndex, contributions, bytes }];
 }
 
-/** All sets of `size` of them. */
+/** Returns all subsets of that size. */
 function subsets<T>(items: readonly T[], size: number): readonly (readonly T[])[] {
   if (size === 0) return [[]];
   return items.flatMap((item, i) => subsets(items.slice(i + 1), size - 1).map((rest) => [item, ...rest]));

@@ -14,7 +14,7 @@ import type { EccLife } from '../ecc-life.js';
 
 export class DictionaryChecker {
   private readonly cluster: EccCluster;
-  /** The newest that a node has applied. */
+  /** The newest state that any node has applied. */
   private newest = NO_DICTIONARIES;
 
   constructor(cluster: EccCluster) {
@@ -31,7 +31,7 @@ export class DictionaryChecker {
       dictionaries.next > next || (dictionaries.next === next && dictionaries.list.length < list.length);
     if (!isSignificant) return;
     this.newest = dictionaries;
-    // At once: later the values may have been packed anew, by luck.
+    // The check is immediate, because the values may happen to be recompressed later.
     for (const life of this.cluster.incarnations) this.check(life);
   }
 

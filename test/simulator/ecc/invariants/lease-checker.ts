@@ -14,14 +14,17 @@ interface Seen {
 
 export class LeaseChecker {
   private readonly cluster: EccCluster;
-  /** What each life serves, which only a turn of its main thread can change. */
+  /** The partitions that each incarnation serves, which only an iteration of its main thread can change. */
   private readonly seen = new WeakMap<EccLife, Seen>();
   /** The number of the last check in which a partition was served, by group and position. */
   private readonly servedInCheck: number[][] = [];
   private checks = 0;
   private readonly areReliable: boolean;
 
-  /** @param areReliable clocks go on while a node does not; else a lease says nothing, and answers rest on something else */
+  /**
+   * @param areReliable Whether clocks keep running while a node is paused. Otherwise leases prove nothing, and reads
+   * are confirmed instead.
+   */
   constructor(cluster: EccCluster, areReliable: boolean) {
     this.cluster = cluster;
     this.areReliable = areReliable;

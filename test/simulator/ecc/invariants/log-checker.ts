@@ -18,12 +18,12 @@ interface Seen {
 }
 
 interface Track {
-  /** By index, of what is not applied yet. */
+  /** The entries that are not applied yet, by index. */
   readonly seen: Map<number, Seen>;
-  /** The same, of what has come in this turn and may have been taken. */
+  /** The entries that arrived in this iteration and may have been accepted, by index. */
   readonly arrived: Map<number, Seen>;
   appliedIndex: number;
-  /** As it was when it was looked at: when none of it has changed, nothing new can be wrong. */
+  /** The state at the last check. If none of it has changed, there is no new violation. */
   lastIndex: number;
   lastEntry: LogEntry | undefined;
   committedIndex: number;
@@ -38,14 +38,17 @@ export class LogChecker {
   private readonly lastCommitted = new Map<string, number>();
   /** By partition and index. */
   private readonly committedAtMs = new Map<string, number>();
-  /** By partition: the largest index that anybody has called durable. */
+  /** The largest index that any node has declared durable, by partition. */
   private readonly durable = new Map<string, number>();
-  /** By member and partition: the last index of a life that has ended. */
+  /** The last index of each ended incarnation, by member and partition. */
   private readonly lastWords = new Map<string, number>();
   private readonly onCommitted: (partition: PartitionSeen, entry: Uint8Array, index: number) => void;
   private committedCount = 0;
 
-  /** @param onCommitted called with each entry of a partition, in the turn in which the first member holds it committed. */
+  /**
+   * @param onCommitted Called with each entry of a partition, in the iteration in which the first member considers it
+   * committed.
+   */
   constructor(cluster: EccCluster, onCommitted: (partition: PartitionSeen, entry: Uint8Array, index: number) => void) {
     this.cluster = cluster;
     this.onCommitted = onCommitted;
@@ -55,7 +58,7 @@ export class LogChecker {
     return this.committedCount;
   }
 
-  /** Messages are about to be taken. */
+  /** Called before a node handles messages. */
   onDelivery(life: EccLife, messages: readonly DataMessage[]): void {
     for (const message of messages) {
       if (message.type !== 'append' || message.epoch !== life.group(message.group)?.epoch) continue;
@@ -65,12 +68,12 @@ export class LogChecker {
     }
   }
 
-  /** A primary without backups commits and drops the entries of its image within the turn in which it resumes. */
+  /** A primary without replicas commits and drops the entries of its image in the iteration in which it resumes. */
   onInherited(state: PartitionState, { entries }: PartitionImage): void {
     for (const entry of entries) this.trackOf(state).arrived.set(entry.index, seenAs(entry));
   }
 
-  /** After a turn of the node. */
+  /** Runs after each event-loop iteration of the node. */
   check(life: EccLife): void {
     for (const partition of life.states()) this.checkPartition(life, partition);
   }
@@ -83,13 +86,16 @@ export class LogChecker {
     return this.lastCommitted.get(name) ?? 0;
   }
 
-  /** Up to where the image has what is committed. */
+  /** Returns the index up to which the image matches the committed entries. */
   lastCommittedIn(name: string, { appliedIndex, entries }: PartitionImage): number {
     const other = entries.findIndex((entry) => this.committed.get(name)?.get(entry.index) !== seenAs(entry).digest);
     return appliedIndex + (other < 0 ? entries.length : other);
   }
 
-  /** What is behind `index` is committed no more. @returns when the first of it was */
+  /**
+   * Undoes the entries after `index`.
+   * @returns The time at which the first of them was committed.
+   */
   undoBehind(name: string, index: number): number | undefined {
     const last = this.lastCommittedOf(name);
     const durable = this.durable.get(name) ?? 0;
@@ -165,7 +171,7 @@ export class LogChecker {
     }
   }
 
-  /** Whether this is the first that is seen of it. */
+  /** Returns whether the entry is seen for the first time. */
   private commit(life: EccLife, name: string, index: number, entry: string): boolean {
     const entries = this.committed.get(name) ?? new Map<number, string>();
     this.committed.set(name, entries);
@@ -187,7 +193,7 @@ export class LogChecker {
     const newest = this.cluster.map.groups[id];
     if (group === undefined || newest === undefined) return;
     for (const member of membersOf(group, life.map.k, position)) {
-      // Whoever has been taken out since may have dropped everything.
+      // A member that has been removed since may have dropped everything.
       const isMember = inSyncMember(newest, member.nodeId)?.incarnation === member.incarnation;
       if (sameMember(member, life.self) || !isMember) continue;
       const last = this.lastIndexOf(member, id, position, name);
@@ -219,7 +225,7 @@ export class LogChecker {
       track = {
         seen: new Map(),
         arrived: new Map(),
-        // A member without others commits in the turn in which it begins.
+        // A sole member commits in the same event-loop iteration.
         appliedIndex: Math.min(state.appliedIndex, state.log.firstIndex - 1),
         lastIndex: -1,
         lastEntry: undefined,

@@ -13,7 +13,7 @@ import type { Entry } from '../../../../src/raft/types.js';
 
 export interface MapChange {
   readonly index: number;
-  /** In which it was proposed. */
+  /** The term in which it was proposed. */
   readonly term: number;
   readonly command: MapCommand;
   readonly before: ClusterMap;
@@ -41,12 +41,12 @@ export class MapChecker {
     this.onChange = (change) => parts.onChange(change);
   }
 
-  /** Newest that is committed anywhere. */
+  /** The newest map that is committed anywhere. */
   get map(): ClusterMap {
     return this.history.at(-1)?.map ?? EMPTY_MAP;
   }
 
-  /** Up to which entry of the log it is known what is committed. */
+  /** The highest Raft index that is known to be committed. */
   get index(): number {
     return this.lastIndex;
   }
@@ -56,12 +56,12 @@ export class MapChecker {
     return this.history.length - 1;
   }
 
-  /** Places that have moved from one living node to another. */
+  /** The number of positions that have moved between live nodes. */
   get moves(): number {
     return this.moved;
   }
 
-  /** A control side says that these are committed. */
+  /** Called when a control side reports these entries as committed. */
   onCommitted(entries: readonly Entry[]): void {
     for (const entry of entries) {
       if (entry.index !== this.lastIndex + 1) continue;
@@ -77,7 +77,7 @@ export class MapChecker {
     }
   }
 
-  /** A control side tells its main thread that this is the map at `index`. */
+  /** Called when a control side sends its main thread the map at `index`. */
   onMap(host: string, index: number, map: ClusterMap): void {
     const expected = this.history.findLast(({ from }) => from <= index)?.map;
     if (index > this.lastIndex) this.fail('I3: the map follows from committed commands', `${host}: index ${index}`);
@@ -86,13 +86,16 @@ export class MapChecker {
     }
   }
 
-  /** The group as it was in `epoch`; undefined when that is not committed, or not any more the newest of several. */
+  /** Returns the group as it was in `epoch`, or undefined if that epoch is not committed or no longer kept. */
   inEpoch(group: number, epoch: number): Group | undefined {
     const known = this.history.findLast(({ map }) => map.groups[group]?.epoch === epoch);
     return known?.map.groups[group];
   }
 
-  /** A place changes hands while its holder has no part in the group, or by a move, in which all are in sync before and after. */
+  /**
+   * Checks that a position changes its holder only while that is out of the group, or by a move, with all members in
+   * sync before and after.
+   */
   private checkPlaces(what: string, before: Group, after: Group): void {
     const all = [
       ...after.holders,

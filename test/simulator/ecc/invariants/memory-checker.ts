@@ -22,7 +22,7 @@ export class MemoryChecker {
     this.cluster = cluster;
   }
 
-  /** Stores that were counted anew. */
+  /** The number of stores that were recounted. */
   get checked(): number {
     return this.looked;
   }
@@ -44,7 +44,7 @@ export class MemoryChecker {
       this.checkIndex(life, name, state.store);
       this.looked++;
     }
-    // What waits to be inherited is in the pool, and in no replica.
+    // Retained segments are in the pool, but in no replica.
     const pool = life.restoredImages.isSettled ? life.memory?.pool : undefined;
     if (pool !== undefined) this.expect(life, 'blocks of the pool', pool.blockBytes - pool.lingeringBytes, blockBytes);
   }
@@ -62,7 +62,7 @@ export class MemoryChecker {
       sums.liveBytes += segment.liveBytes;
       sums.chargedBytes += segment.chargedBytes;
       if (segment.state !== 'releasing') sums.writtenBytes += segment.length;
-      // One that is being given up has no bytes anywhere.
+      // A segment that is being declared lost has no bytes anywhere.
       if (!segment.isRaw && segment.state !== 'releasing') sums.droppedCount++;
       sums.overheadBytes += segment.bitBytes + SEGMENT_OBJECT_BYTES;
       const isOpen = segment.state === 'open';
@@ -81,7 +81,7 @@ export class MemoryChecker {
     }
   }
 
-  /** Every entry of the index is a record; those of a segment that is here add up to what is live in it. */
+  /** Checks that every index entry is a record, and that those of a resident segment add up to its live bytes. */
   private checkIndex(life: EccLife, name: string, store: PartitionStore): void {
     const { index, table } = store;
     const liveBytes = new Map<number, number>();
@@ -90,7 +90,7 @@ export class MemoryChecker {
     for (let more = index.seek(cursor, LOWEST_TAG); more; more = index.advance(cursor)) {
       entries++;
       const segment = table.maybe(segmentOf(cursor.location));
-      if (segment === undefined) continue; // a learner's, which is still to come
+      if (segment === undefined) continue; // a learner has yet to receive it
       if (!segment.isRaw) continue;
       this.view.read(segment.bytes, offsetOf(cursor.location));
       liveBytes.set(segment.number, (liveBytes.get(segment.number) ?? 0) + this.view.sizeBytes);

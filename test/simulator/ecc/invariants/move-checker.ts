@@ -11,7 +11,7 @@ import type { MapChange } from './map-checker.js';
 export interface MoveRules {
   readonly zones: number;
   readonly machineOf: (host: string) => string;
-  /** Its places move to nodes that have more. */
+  /** Its positions may move to nodes that have more. */
   readonly isTakenOut: (host: string) => boolean;
   readonly fail: (invariant: string, details: string) => void;
 }
@@ -56,7 +56,7 @@ function unevennessOf(nodes: readonly ShardCounts[]): number {
   return unevenness(nodes.flatMap(({ data, parity }) => [data, parity, data + parity]));
 }
 
-/** The sum of the squares: the least when what there is is spread evenly. */
+/** Returns the sum of the squares, which is smallest for an even distribution. */
 function unevenness(counts: readonly number[]): number {
   return counts.reduce((sum, count) => sum + count * count, 0);
 }

@@ -10,12 +10,12 @@ import type { EccCluster } from '../ecc-cluster.js';
 import type { Flips } from '../flips.js';
 import type { SealedSegments } from './sealed-segments.js';
 
-/** Shards whose contributions have not changed are looked at all the same every so often. */
+/** Shards with unchanged contributions are still checked at this interval. */
 const RECHECK_MS = 200;
 
 interface Looked {
   readonly contributions: Map<number, string>;
-  /** What has been applied and what is owed: contributions change with these only. */
+  /** The applied and the missing segments, which are all that changes contributions. */
   progress: string;
   atMs: number;
 }
@@ -43,7 +43,7 @@ export class ParityChecker {
     this.flips = parts.flips;
   }
 
-  /** Shards that were computed anew. */
+  /** The number of shards that were recomputed. */
   get checked(): number {
     return this.shards;
   }

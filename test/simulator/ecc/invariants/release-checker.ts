@@ -11,7 +11,7 @@ import { incarnationByNode, type EccCluster } from '../ecc-cluster.js';
 
 interface Releasing {
   readonly serial: number;
-  /** Of the entry that releases it. */
+  /** The index of the entry that releases it. */
   readonly index: number;
 }
 
@@ -30,7 +30,7 @@ export class ReleaseChecker {
     return this.freed;
   }
 
-  /** After a turn of the node. */
+  /** Runs after each event-loop iteration of the node. */
   check(life: EccLife): void {
     for (const partition of life.states()) {
       const { replica, position, state } = partition;
@@ -65,7 +65,7 @@ export class ReleaseChecker {
     if (group === undefined || newest === undefined) return;
     for (const member of membersOf(group, life.map.k, position)) {
       if (sameMember(member, life.self)) continue;
-      // Whoever has been taken out since, or is dead, holds nothing that anybody may use.
+      // A removed or dead member holds nothing that may be used.
       if (inSyncMember(newest, member.nodeId)?.incarnation !== member.incarnation) continue;
       const applied = incarnationByNode(this.cluster, member)?.state(id, position)?.appliedIndex;
       if (applied === undefined || applied >= index) continue;

@@ -24,7 +24,7 @@ export class SealedSegments {
     return this.copies.size;
   }
 
-  /** After a turn of the node: primaries seal, and have the bytes then. */
+  /** Runs after each event-loop iteration of the node, when a primary still has the bytes that it has sealed. */
   look(life: EccLife): void {
     for (const { name, replica, position, state } of life.states()) {
       if (replica.primary(position) === undefined) continue;
@@ -38,7 +38,7 @@ export class SealedSegments {
     }
   }
 
-  /** The first node says that it is committed. */
+  /** Called when the first node considers the entry committed. */
   onCommitted(name: string, entry: Uint8Array): void {
     const place = (to: Location, record: Uint8Array): void => {
       this.open.get(`${name}/${segmentOf(to)}`)?.push({ offset: offsetOf(to), record: record.slice() });
@@ -49,7 +49,8 @@ export class SealedSegments {
       move: (to, _, __, record) => place(to, record),
       seal: (number, length, expected) => {
         const bytes = new Uint8Array(length);
-        // Not all of its entries may have come by here, and others may be of an earlier segment of the number: then the checksum tells.
+        // Some of its entries may not have been observed, and others may belong to an earlier segment with the same
+        // number. The checksum decides then.
         for (const { offset, record } of this.open.get(`${name}/${number}`) ?? []) {
           if (offset + record.length <= length) bytes.set(record, offset);
         }

@@ -10,7 +10,7 @@ import { hashBytes } from '../../../../src/store/segments/byte-hash.js';
 export interface ShardCheckerDeps {
   /** The group as it was in an epoch. */
   inEpoch(group: number, epoch: number): Group | undefined;
-  /** Bits have flipped in segments of this run: until that is noticed, they are given as they are. */
+  /** Whether bits have flipped in segments in this run. Until that is detected, the segments are sent as they are. */
   mayBeDamaged(): boolean;
   fail(invariant: string, details: string): void;
 }
@@ -24,7 +24,7 @@ export class ShardChecker {
     this.deps = deps;
   }
 
-  /** Answers to those who rebuild a segment that gave something. */
+  /** The number of non-empty replies to rebuild requests. */
   get replies(): number {
     return this.count;
   }

@@ -18,7 +18,10 @@ export function checkShares({ command, after }: MapChange, fail: (invariant: str
   }
 }
 
-/** The map refuses a second place in a group, so the free one would wait. @param map that the committed entry is applied to */
+/**
+ * The map refuses a second position in a group, so the vacant one would wait.
+ * @param map The map that the committed entry is applied to.
+ */
 export function checkHeir(entry: Entry, map: ClusterMap, fail: (invariant: string, details: string) => void): void {
   const command = mapCommandOf(entry);
   if (command?.type !== 'replace-holder') return;

@@ -8,9 +8,9 @@ import type { PartitionState } from '../../../../src/replication/partition-state
 import type { EccLife, PartitionSeen } from '../ecc-life.js';
 import type { EccCluster } from '../ecc-cluster.js';
 
-/** While nobody learns, states are compared at every index that this divides. */
+/** Without a learner, states are compared at every multiple of this index. */
 const HASH_EVERY = 4;
-/** A member that has just come in sync is looked at closely for as long. */
+/** After a member has come in sync, states are compared at every index for this long. */
 const CLOSELY_MS = 500;
 
 interface Known {
@@ -45,12 +45,12 @@ export class StateChecker {
     }
   }
 
-  /** Every state, whatever its index. */
+  /** Whether every state is compared, at any index. */
   checkAll(life: EccLife): void {
     for (const partition of life.states()) if (isComparable(partition)) this.compare(life, partition);
   }
 
-  /** Other entries will have those indexes. */
+  /** Forgets the states of undone entries, whose indexes will be reused. */
   undoBehind(name: string, index: number): void {
     for (const place of this.known.keys()) {
       if (place.startsWith(`${name}@`) && Number(place.slice(name.length + 1)) > index) this.known.delete(place);
@@ -89,7 +89,10 @@ export class StateChecker {
   }
 }
 
-/** A learner's store lacks what has not come yet; a primary's is ahead of its applied index while something is not committed. */
+/**
+ * A learner's store lacks the segments that have not arrived, and a primary's is ahead of its applied index while
+ * entries are uncommitted.
+ */
 function isComparable({ replica, position, state }: PartitionSeen): boolean {
   if (!replica.isInSync) return false;
   return (replica.primary(position)?.lastIndex ?? state.appliedIndex) === state.appliedIndex;
