@@ -228,9 +228,9 @@ export class SortedSet implements OpenCollection {
     // The form of the set is settled once it has outgrown one page.
     for (let next = members[0]; next !== undefined && this.tree.isOnePage; next = members[++at])
       this.put(next, undefined);
-    for (; at < members.length; at += ITEMS_A_PIECE) {
-      this.appendAll(members.slice(at, at + ITEMS_A_PIECE).map(elementOf));
-      if (at + ITEMS_A_PIECE <= members.length) yield;
+    for (; at < members.length; at += ITEMS_PER_PIECE) {
+      this.appendAll(members.slice(at, at + ITEMS_PER_PIECE).map(elementOf));
+      if (at + ITEMS_PER_PIECE <= members.length) yield;
     }
   }
 

@@ -21,29 +21,6 @@ export const RELEASES: readonly Release[] = listReleases().map((listed) => ({
   knowsNewestVersion: CLUSTER_VERSIONS.every(({ release }) => !isLater(release, listed.release)),
 }));
 
-/** The part of oclif's manifest that tests use. */
-export interface Manifest {
-  readonly commands: Readonly<Record<string, ManifestCommand>>;
-}
-
-export interface ManifestCommand {
-  readonly aliases: readonly string[];
-  readonly args: Readonly<Record<string, { readonly required?: boolean }>>;
-  readonly flags: Readonly<Record<string, ManifestFlag>>;
-}
-
-export interface ManifestFlag {
-  readonly type: string;
-  readonly char?: string;
-  readonly env?: string;
-  readonly options?: readonly string[];
-}
-
-/** @param folder The directory of a release, or the project root. */
-export function readManifest(folder: string): Manifest {
-  return JSON.parse(readFileSync(join(folder, 'oclif.manifest.json'), 'utf8')) as Manifest;
-}
-
 /** Whether a release is `first` or a later one. */
 export function isAtLeast({ release }: Release, first: string): boolean {
   return !isLater(first, release);

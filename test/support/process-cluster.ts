@@ -13,6 +13,7 @@ import type { Mode } from '../../src/base/ids.js';
 import { Child, type ChildOptions } from './child.js';
 import { requireBuild } from './dist.js';
 import { freePorts } from './free-ports.js';
+import { readManifest } from './manifest.js';
 import { MAX_WAIT_MS, until } from './until.js';
 
 export const DCACHE = join(import.meta.dirname, '../../bin/dcache');

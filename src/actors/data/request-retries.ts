@@ -28,8 +28,8 @@ const FLUSH_RETRY_MS = 60_000;
 /** Returns the timeout for a client that specifies none. It is longer for requests that involve more work. */
 export function retryWindowOf(request: KvRequest): number {
   if (isStaged(request)) return LIMITS.stagedTimeoutMs;
-  if (request.type === 'flush' || isLongScript(request)) return FLUSH_PATIENCE_MS;
-  return Math.ceil(LIMITS.defaultRequestTimeoutMs + bytesToMove(request) / SLOWEST_BYTES_A_MS);
+  if (request.type === 'flush' || isLongScript(request)) return FLUSH_RETRY_MS;
+  return Math.ceil(LIMITS.defaultRequestTimeoutMs + bytesToMove(request) / SLOWEST_BYTES_PER_MS);
 }
 
 function bytesToMove(request: KvRequest): number {

@@ -4,7 +4,7 @@
  * others.
  */
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
-import { ITEMS_A_PIECE, mapPaced, type Paced, sortPaced } from '../../base/paced.js';
+import { ITEMS_PER_PIECE, mapPaced, type Paced, sortPaced } from '../../base/paced.js';
 import { databaseOf, keyIn } from '../../store/databases.js';
 import type { Keyspace } from '../../store/keyspace.js';
 import { List } from '../../types/list.js';
@@ -163,7 +163,7 @@ function* sort(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   for (const element of some) {
     if (gets.length === 0) found.push(element);
     for (const lookup of lookups) found.push(lookup(element));
-    if (++seen % ITEMS_A_PIECE === 0) yield;
+    if (++seen % ITEMS_PER_PIECE === 0) yield;
   }
   if (target === undefined) return found;
   clearDestination(context, 'l', 'sortstore', target, found.length);

@@ -53,7 +53,8 @@ export async function startDcache(
   const cluster = new ProcessCluster(shape);
   if (program !== undefined) cluster.programOf = () => program;
   // This covers a forced exit, such as a second Ctrl-C.
-  process.once('exit', () => rmSync(cluster.folder, { recursive: true, force: true, maxRetries: 5 }));
+  const removeFolder = (): void => rmSync(cluster.folder, { recursive: true, force: true, maxRetries: 5 });
+  process.once('exit', removeFolder);
   const ports = await freePorts(shape.nodes);
   try {
     await cluster.plan(...cluster.founders);

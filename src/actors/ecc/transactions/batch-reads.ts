@@ -8,7 +8,7 @@ import { assert } from '../../../base/assert.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { GetRequest, KeyRequest, ReadReply } from '../../../store/requests.js';
 import type { ScriptedTransaction } from '../../../store/scripts.js';
-import { areOver, NO_INVALIDATIONS } from '../../../store/watch/invalidations.js';
+import { areComplete, NO_INVALIDATIONS } from '../../../store/watch/invalidations.js';
 import {
   type KeySnapshot,
   snapshotOf,
@@ -137,11 +137,11 @@ export class BatchReads {
     const { primary, decisions, holds, watch } = this.deps.partition;
     grant.batch?.add(key);
     if (grant.mode === 'write') holds?.onChanged(key);
-    const { nowMs, mostBytes, horizonMs } = terms;
+    const { nowMs, maxBytes, horizonMs } = terms;
     const takers = watch?.takersOf(key) ?? 0;
     return (
-      trySnapshotOfString(primary.store, key, mostBytes, takers) ??
-      snapshotOf(decisions, key, { nowMs, mostBytes, horizonMs, takers, reservedMs: watch?.reservedMs(key) })
+      trySnapshotOfString(primary.store, key, maxBytes, takers) ??
+      snapshotOf(decisions, key, { nowMs, maxBytes, horizonMs, takers, reservedMs: watch?.reservedMs(key) })
     );
   }
 }
