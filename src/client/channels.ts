@@ -114,7 +114,7 @@ export class ClientChannels {
     const backoff = new Backoff(BACKOFF);
     for (let tries = 1; ; tries++) {
       if (this.isClosed) throw new DcacheError('SHUTTING_DOWN', 'the client is closed; create a new one');
-      const link = this.standing();
+      const link = this.established();
       const wasEstablished = link.wasEstablished;
       this.inProgress++;
       const answer = await work(link);
@@ -139,7 +139,7 @@ export class ClientChannels {
     return new DcacheError('UNREACHABLE', `no node accepted it: ${asked}. Channels need release 0.3.0 on the nodes`);
   }
 
-  private standing(): PeerLink {
+  private established(): PeerLink {
     if (this.link !== undefined) return this.link;
     const listening = new Map<number, Listener>();
     const link = new PeerLink(this.endpoints[this.at % this.endpoints.length] ?? '', {
@@ -163,7 +163,7 @@ export class ClientChannels {
     this.isReturning = true;
     const backoff = new Backoff(BACKOFF);
     while (this.listeners.size > 0) {
-      const link = this.standing();
+      const link = this.established();
       const there = new Set(this.listening.values());
       const listeners = [...this.listeners].filter((listener) => !there.has(listener));
       const answers = await Promise.all(listeners.map((listener) => this.listenOn(link, listener)));

@@ -40,7 +40,7 @@ export class Connections {
   /** The connections being established. Their requests take another route meanwhile. */
   private readonly preparing = new Set<NodeClient>();
   private readonly dialer: Dialer;
-  private readonly bond = new FirstCluster();
+  private readonly pin = new FirstCluster();
   private readonly slots = new SlotTable();
   /** The time of each node's last failure and its number of consecutive failures. */
   private readonly failures = new Map<string, { readonly atMs: number; readonly count: number }>();
@@ -68,7 +68,7 @@ export class Connections {
 
   /** The cluster id, which is empty until a node has reported it. */
   get clusterId(): string {
-    return this.bond.id;
+    return this.pin.id;
   }
 
   /** Returns the address of a key's primary, or undefined in raft mode or while it is unknown. */
@@ -128,7 +128,7 @@ export class Connections {
     const session: NodeClient = new NodeClient(
       address,
       (topology) => this.onTopology(session, topology),
-      this.bond,
+      this.pin,
       this.dialer,
     );
     this.sessions.set(address, session);

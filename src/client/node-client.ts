@@ -7,7 +7,7 @@
 import type { RpcClient } from '../links/forwarding/rpc-client.js';
 import { dialClientLink } from '../links/forwarding/client-link.js';
 import { isSmall } from '../links/forwarding/kv-frames.js';
-import type { ClusterBond } from '../grpc/cluster-bond.js';
+import type { ClusterPin } from '../grpc/cluster-bond.js';
 import { SessionClient } from '../grpc/session/session-client.js';
 import { Backoff } from '../net/backoff.js';
 import type { LinkEnd } from '../net/link.js';
@@ -45,7 +45,7 @@ interface Asked extends Touch {
 export class NodeClient {
   readonly address: string;
   private readonly session: SessionClient;
-  private readonly bond: ClusterBond;
+  private readonly pin: ClusterPin;
   private readonly dialer: Dialer;
   private link: RpcClient | undefined;
   /** The time of the link's last use, on a clock that keeps running while the machine sleeps. */
@@ -62,11 +62,11 @@ export class NodeClient {
   private pausedUntilMs = -Infinity;
 
   /** Takes the same arguments as `SessionClient`. */
-  constructor(address: string, onTopology: (topology: Topology) => void, bond: ClusterBond, dialer: Dialer) {
+  constructor(address: string, onTopology: (topology: Topology) => void, pin: ClusterPin, dialer: Dialer) {
     this.address = address;
-    this.bond = bond;
+    this.pin = pin;
     this.dialer = dialer;
-    this.session = new SessionClient(address, onTopology, undefined, bond, dialer);
+    this.session = new SessionClient(address, onTopology, undefined, pin, dialer);
   }
 
   /** The number of requests awaiting a reply. */
@@ -190,10 +190,10 @@ export class NodeClient {
     if (this.session.pending > 0 && atMs - this.moments.lastMs < MOMENT_MS) return;
     if (atMs - this.moments.firstMs > UNUSED_MS) this.moments = { count: 0, firstMs: atMs, lastMs: atMs };
     this.moments.lastMs = atMs;
-    if (++this.moments.count < MOMENTS || atMs < this.pausedUntilMs || this.bond.id === '') return;
+    if (++this.moments.count < MOMENTS || atMs < this.pausedUntilMs || this.pin.id === '') return;
     this.linkUsedAt = Date.now();
     const link = dialClientLink(this.address, {
-      clusterId: this.bond.id,
+      clusterId: this.pin.id,
       dialer: this.dialer,
       askBySession: (request, timeoutMs, caller: Caller) => {
         const onReply = (reply: KvReply): void => caller.onReply(reply);

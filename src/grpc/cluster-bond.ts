@@ -2,7 +2,7 @@
  * Binds a client or a forwarding node to one cluster: the first that responded to it. An address may later belong to
  * another cluster, and neither end of a session may mistake that one for the original.
  */
-export interface ClusterBond {
+export interface ClusterPin {
   /** The cluster id, which is empty until it is known. */
   readonly id: string;
   /**
@@ -12,7 +12,7 @@ export interface ClusterBond {
   accepts(clusterId: string): boolean;
 }
 
-export class FirstCluster implements ClusterBond {
+export class FirstCluster implements ClusterPin {
   id = '';
 
   accepts(clusterId: string): boolean {
@@ -22,7 +22,7 @@ export class FirstCluster implements ClusterBond {
 }
 
 /** Creates the bond of a node, which knows its cluster id independently. */
-export function bondTo(clusterId: () => string): ClusterBond {
+export function pinTo(clusterId: () => string): ClusterPin {
   return {
     get id() {
       return clusterId();

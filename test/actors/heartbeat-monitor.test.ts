@@ -6,7 +6,7 @@ import { MapTable } from '../../src/actors/control/cluster-state.js';
 import { NO_DICTIONARIES } from '../../src/cluster/dictionaries/dictionaries.js';
 import { DEFAULT_ECC_TIMINGS } from '../../src/cluster/leases/ecc-timings.js';
 import { EMPTY_REPORT, type Heartbeat, type HeartbeatReply } from '../../src/cluster/leases/heartbeat.js';
-import { life, lives } from '../cluster/some-maps.js';
+import { incarnationOf, incarnations } from '../cluster/some-maps.js';
 import { LoneLeader } from './control/lone-leader.js';
 
 const { heartbeatMs, leaseMs, minElectionTimeoutMs } = DEFAULT_ECC_TIMINGS;
@@ -53,7 +53,7 @@ class Fixture {
   heartbeat(number: number, changed: Partial<Heartbeat> = {}): HeartbeatReply | undefined {
     return this.leadership.onHeartbeat({
       ...EMPTY_REPORT,
-      ...life(number),
+      ...incarnationOf(number),
       zone: '',
       sequence: ++this.sequence,
       answeredIn: this.node.raft.status().hardState.term,
@@ -96,7 +96,7 @@ test('the groups are created as soon as enough nodes heartbeat', async () => {
   fixture.heartbeat(3);
   await fixture.settle();
   expect(fixture.table.current.groups.map(({ inSync }) => inSync.length)).toEqual([3, 3, 3]);
-  expect(fixture.table.current.groups[0]?.inSync).toEqual(lives(3));
+  expect(fixture.table.current.groups[0]?.inSync).toEqual(incarnations(3));
 });
 
 test('nothing is proposed before everything committed has been applied', async () => {
@@ -111,14 +111,14 @@ test('one command per group is in flight, and the next follows when it has been 
   await fixture.createGroups();
   const before = fixture.node.log.lastIndex();
   // Its earlier incarnation leaves the group in which it leads nothing, and then the new one joins it.
-  fixture.heartbeat(1, { ...life(1, 2) });
+  fixture.heartbeat(1, { ...incarnationOf(1, 2) });
   await fixture.node.scheduler.advance(3 * heartbeatMs);
   expect(fixture.node.log.lastIndex()).toBe(before + 1);
   expect(fixture.table.current.groups.map(({ epoch }) => epoch)).toEqual([1, 1, 1]);
   await fixture.apply();
   expect(fixture.table.current.groups.map(({ epoch }) => epoch).sort()).toEqual([1, 1, 2]);
   expect(fixture.node.log.lastIndex()).toBe(before + 1);
-  fixture.heartbeat(1, { ...life(1, 2), mapIndex: before + 1 });
+  fixture.heartbeat(1, { ...incarnationOf(1, 2), mapIndex: before + 1 });
   await fixture.node.scheduler.advance(heartbeatMs);
   expect(fixture.node.log.lastIndex()).toBe(before + 2);
 });
@@ -172,6 +172,6 @@ test('a quorum check of another incarnation or term does not count', async () =>
 
 test('the heartbeat of an earlier incarnation is not answered', async () => {
   await fixture.createGroups();
-  fixture.heartbeat(1, { ...life(1, 2) });
-  expect(fixture.heartbeat(1, { ...life(1, 1) })).toBeUndefined();
+  fixture.heartbeat(1, { ...incarnationOf(1, 2) });
+  expect(fixture.heartbeat(1, { ...incarnationOf(1, 1) })).toBeUndefined();
 });

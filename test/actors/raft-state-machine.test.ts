@@ -82,20 +82,22 @@ test.each([
   {
     what: 'a log that lacks what it has acknowledged',
     message: { type: 'heartbeat', commit: 9, readCounter: 0 },
-    says: /acknowledged.*older copy/,
+    waitForOutput: /acknowledged.*older copy/,
   },
   {
     what: 'a leader that lacks what is committed here',
     message: { type: 'append', prevIndex: 0, prevTerm: 0, entries: [entry(1, 5)], commit: 0 },
-    says: /continued without committed entries,/,
+    waitForOutput: /continued without committed entries,/,
   },
-] as const)('$what fails the node before it votes again', async ({ message, says }) => {
+] as const)('$what fails the node before it votes again', async ({ message, waitForOutput }) => {
   await node.lead();
   const envelope = { to: 1, from: 2, term: 5 };
   node.raft.step([{ ...message, ...envelope }]);
   node.raft.step([{ type: 'vote', ...envelope, term: 6, lastIndex: 9, lastTerm: 5, transfer: false }]);
   await node.scheduler.settle();
-  expect(node.failures).toMatchObject([{ code: 'DATA_CORRUPT', message: expect.stringMatching(says) as string }]);
+  expect(node.failures).toMatchObject([
+    { code: 'DATA_CORRUPT', message: expect.stringMatching(waitForOutput) as string },
+  ]);
   expect(node.sent.filter(({ type }) => type === 'vote-response')).toEqual([]);
 });
 

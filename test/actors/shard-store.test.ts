@@ -4,7 +4,7 @@ import type { ClusterMap } from '../../src/cluster/map/cluster-map.js';
 import { partitionOfSlot, slotOf } from '../../src/cluster/slots.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { ALWAYS, FOREVER, type KvRequest } from '../../src/store/requests.js';
-import { applyAll, declared, groupOf, life, newMap } from '../cluster/some-maps.js';
+import { applyAll, declared, groupOf, incarnationOf, newMap } from '../cluster/some-maps.js';
 import { VirtualNodes } from './ecc/virtual-nodes.js';
 import { execute } from '../support/callers.js';
 
@@ -12,7 +12,7 @@ const MAP = newMap(2, 1);
 /** n2 has left all groups. */
 const WITHOUT_N2: ClusterMap = applyAll(
   MAP,
-  [0, 1, 2].map((group) => ({ type: 'remove', group, epoch: 1, member: life(2) }) as const),
+  [0, 1, 2].map((group) => ({ type: 'remove', group, epoch: 1, member: incarnationOf(2) }) as const),
 );
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -35,33 +35,33 @@ let cluster: VirtualNodes;
 
 beforeEach(async () => {
   cluster = new VirtualNodes(3);
-  await cluster.tellMap(5, MAP);
+  await cluster.updateMap(5, MAP);
 });
 
 const failures = (): unknown[] => cluster.nodes.flatMap((node) => node.failures);
 
 describe('a node', () => {
-  const looksIn = async (ms: number): Promise<number> => {
-    const before = cluster.node(1).looks;
+  const checksIn = async (ms: number): Promise<number> => {
+    const before = cluster.node(1).checks;
     await cluster.scheduler.advance(ms);
-    return cluster.node(1).looks - before;
+    return cluster.node(1).checks - before;
   };
 
   test('that is idle wakes up twice a second, until it gets a request', async () => {
-    expect(await looksIn(100)).toBe(10);
+    expect(await checksIn(100)).toBe(10);
     await cluster.scheduler.advance(200);
-    expect(await looksIn(1_000)).toBe(2);
+    expect(await checksIn(1_000)).toBe(2);
     const [own = ''] = keysIn('0.0', 1);
     expect(await cluster.execute(1, set(own, '1'), 10)).toMatchObject({ applied: true });
-    expect(await looksIn(100)).toBe(2);
+    expect(await checksIn(100)).toBe(2);
   });
 
   test('with a learner in its groups wakes up every 10 ms', async () => {
-    await cluster.tellMap(6, WITHOUT_N2);
-    const joined = { type: 'join', group: 0, epoch: 2, member: life(2, 2), replaces: 0 } as const;
-    await cluster.tellMap(7, applyAll(WITHOUT_N2, [joined]));
+    await cluster.updateMap(6, WITHOUT_N2);
+    const joined = { type: 'join', group: 0, epoch: 2, member: incarnationOf(2, 2), replaces: 0 } as const;
+    await cluster.updateMap(7, applyAll(WITHOUT_N2, [joined]));
     await cluster.scheduler.advance(1_000);
-    expect(await looksIn(100)).toBe(10);
+    expect(await checksIn(100)).toBe(10);
   });
 });
 
@@ -106,9 +106,9 @@ describe('three nodes', () => {
 test.each([
   ['it reads that it was removed', true],
   ['a snapshot skips that', false],
-])('a node that is removed from a group can get another position in it: %s', async (_, hearsOfLeaving) => {
+])('a node that is removed from a group can get another position in it: %s', async (_, seesLeaving) => {
   // n9 does not exist. It replaces n3 at the parity position, and n3 replaces n2.
-  const [n3, n9] = [life(3), life(9)];
+  const [n3, n9] = [incarnationOf(3), incarnationOf(9)];
   const group = 0;
   const without3 = applyAll(MAP, [
     { type: 'remove', group, epoch: 1, member: n3 },
@@ -119,13 +119,13 @@ test.each([
   const declarations = [0, 1].map((position) => declared(without3, group, position, n9, joinIndex));
   const elsewhere = applyAll(without3, [
     { type: 'promote', group, epoch: 2, member: n9, joinIndex, declarations },
-    { type: 'remove', group, epoch: 3, member: life(2) },
-    { type: 'replace-holder', group, epoch: 4, holder: life(2).nodeId, by: n3.nodeId },
+    { type: 'remove', group, epoch: 3, member: incarnationOf(2) },
+    { type: 'replace-holder', group, epoch: 4, holder: incarnationOf(2).nodeId, by: n3.nodeId },
     { type: 'join', group, epoch: 4, member: n3, replaces: 0 },
   ]);
-  if (hearsOfLeaving) await cluster.tellMap(6, without3);
+  if (seesLeaving) await cluster.updateMap(6, without3);
   expect(cluster.node(3).side.ecc.partitionsLed).toBe(2);
-  await cluster.tellMap(7, elsewhere);
+  await cluster.updateMap(7, elsewhere);
   await cluster.scheduler.advance(200);
   expect(failures()).toEqual([]);
 });
@@ -138,7 +138,7 @@ describe('when a node dies', () => {
     cluster.kill(2);
     const [first = ''] = keys;
     const early = cluster.execute(3, get(first), 0);
-    await cluster.tellMap(6, WITHOUT_N2);
+    await cluster.updateMap(6, WITHOUT_N2);
     await cluster.scheduler.advance(500);
     await early;
     for (const key of keys) {
@@ -157,11 +157,11 @@ describe('a node that comes back', () => {
     for (const key of keys) void cluster.execute(1, set(key, key.repeat(200)), 0);
     await cluster.scheduler.advance(300);
     cluster.kill(2);
-    await cluster.tellMap(6, WITHOUT_N2);
+    await cluster.updateMap(6, WITHOUT_N2);
     await cluster.scheduler.advance(200);
     const joining = applyAll(
       WITHOUT_N2,
-      [0, 1, 2].map((group) => ({ type: 'join', group, epoch: 2, member: life(2, 2), replaces: 0 }) as const),
+      [0, 1, 2].map((group) => ({ type: 'join', group, epoch: 2, member: incarnationOf(2, 2), replaces: 0 }) as const),
     );
     await cluster.revive(2, 20, joining);
     for (const key of keys.slice(0, 10)) void cluster.execute(3, set(key, 'new'), 0);
@@ -177,10 +177,17 @@ describe('a node that comes back', () => {
       joining.groups.map(({ id, epoch, joining: [learner] }) => {
         const joinIndex = learner?.joinIndex ?? 0;
         const own = declarations.filter(({ group }) => group === id);
-        return { type: 'promote', group: id, epoch, member: life(2, 2), joinIndex, declarations: own } as const;
+        return {
+          type: 'promote',
+          group: id,
+          epoch,
+          member: incarnationOf(2, 2),
+          joinIndex,
+          declarations: own,
+        } as const;
       }),
     );
-    await cluster.tellMap(21, promoted);
+    await cluster.updateMap(21, promoted);
     await cluster.scheduler.advance(200);
     for (const [i, key] of keys.entries()) {
       expect(await cluster.execute(2, get(key))).toMatchObject({ value: bytes(i < 10 ? 'new' : key.repeat(200)) });
@@ -198,10 +205,10 @@ describe('the lease', () => {
     cluster.node(1).lease = { leaseEndMs: Infinity, leaseMapIndex: 99, exceptGroups: [] };
     const unusable = new VirtualNodes(3);
     for (const node of unusable.nodes) node.lease = { leaseEndMs: Infinity, leaseMapIndex: 9, exceptGroups: [] };
-    await unusable.tellMap(5, MAP);
+    await unusable.updateMap(5, MAP);
     expect(await unusable.execute(1, set(own, '1'))).toMatchObject({ applied: true });
     expect(await unusable.execute(1, get(own))).toBeUndefined();
-    await unusable.tellMap(9, MAP);
+    await unusable.updateMap(9, MAP);
     expect(await unusable.execute(1, get(own))).toMatchObject({ value: bytes('1') });
   });
 });
@@ -217,7 +224,7 @@ describe('the control side', () => {
     const [own = ''] = keysIn('0.0', 1);
     expect(await cluster.execute(1, set(own, '1'))).toBeUndefined();
     const renewed = applyAll(MAP, [{ type: 'renew', group: 0, epoch: 1 }]);
-    await cluster.tellMap(6, renewed);
+    await cluster.updateMap(6, renewed);
     expect(await cluster.execute(1, set(own, '1'))).toMatchObject({ applied: true });
   });
 
@@ -237,9 +244,9 @@ describe('the control side', () => {
 
     const out = applyAll(
       MAP,
-      [0, 1, 2].map((group) => ({ type: 'remove', group, epoch: 1, member: life(1) }) as const),
+      [0, 1, 2].map((group) => ({ type: 'remove', group, epoch: 1, member: incarnationOf(1) }) as const),
     );
-    await cluster.tellMap(6, out);
+    await cluster.updateMap(6, out);
     await cluster.scheduler.advance(100);
     expect(late).toMatchObject({ applied: true });
     expect(hasLeft).toBe(true);

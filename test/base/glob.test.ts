@@ -83,14 +83,14 @@ test('the prefix goes as far as the pattern is literal', () => {
 });
 
 test('a hostile pattern examines each byte of the text only a few times', () => {
-  let looks = 0;
+  let checks = 0;
   const text = new Proxy(new Uint8Array(2_000).fill(0x61), {
     get: (bytes, name) => {
-      if (name !== 'length') looks++;
+      if (name !== 'length') checks++;
       return Reflect.get(bytes, name, bytes) as unknown;
     },
   });
   const pattern = Buffer.from(`${'*a'.repeat(50)}*b`);
   expect(matchesGlob(pattern, text)).toBe(false);
-  expect(looks).toBeLessThanOrEqual(pattern.length * text.length);
+  expect(checks).toBeLessThanOrEqual(pattern.length * text.length);
 });

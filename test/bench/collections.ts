@@ -181,12 +181,12 @@ async function costs(): Promise<void> {
       if (CHOSEN.length > 0 ? !CHOSEN.includes(type) : type === 'expiry') continue;
       const subjects = SIZES.map((size) => new Subject(kind, size));
       const rounds = Array.from({ length: ROUNDS }, () => subjects.map((subject) => subject.round()));
-      const told: string[] = [];
-      if (redis) for (const subject of subjects) told.push(await timesOfRedis(redis, kind, subject));
+      const reported: string[] = [];
+      if (redis) for (const subject of subjects) reported.push(await timesOfRedis(redis, kind, subject));
       for (const name of rounds[0]?.[0]?.keys() ?? []) {
         const medians = (of: 0 | 1): number[] =>
           SIZES.map((_, i) => median(rounds.map((round) => round[i]?.get(name)?.[of] ?? 0)));
-        const ofRedis = told.map((text) =>
+        const ofRedis = reported.map((text) =>
           Number(new RegExp(`cmdstat_${name}:.*usec_per_call=([\\d.]+)`).exec(text)?.[1]),
         );
         table[name] = {

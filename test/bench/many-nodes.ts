@@ -29,7 +29,7 @@ function groupsOver(nodes: number, count: number): readonly (readonly NodeId[])[
   });
 }
 
-const told = ({ busyMs, heartbeats, commands }: Work): string =>
+const reported = ({ busyMs, heartbeats, commands }: Work): string =>
   `${busyMs.toFixed(1)} ms a second for ${heartbeats.toFixed(0)} heartbeats and ${commands.toFixed(0)} commands`;
 const seconds = (ms: number | undefined): string =>
   ms === undefined ? 'not in ten minutes' : `${(ms / 1000).toFixed(1)} s`;
@@ -41,14 +41,14 @@ for (const nodes of flags.nodes.split(',').map(Number)) {
   const print = (what: string): void => void process.stdout.write(`  ${what}\n`);
   process.stdout.write(`${nodes} nodes, ${count} groups, a map of ${(cluster.mapBytes / 1024).toFixed(0)} KiB\n`);
   cluster.run(2_000);
-  print(`nothing happens: ${told(cluster.run(2_000))}`);
+  print(`nothing happens: ${reported(cluster.run(2_000))}`);
   cluster.kill((number) => number % 3 === 0);
-  print(`a third is lost: ${told(cluster.run(3_000))}`);
+  print(`a third is lost: ${reported(cluster.run(3_000))}`);
   cluster.start();
   const back = cluster.runUntil(() => cluster.unfinished === 0, LONGEST_MS);
-  print(`it is back, and whole after ${seconds(back.tookMs)}: ${told(back.work)}`);
+  print(`it is back, and whole after ${seconds(back.tookMs)}: ${reported(back.work)}`);
   cluster.add(Math.ceil(nodes / 10));
   const isBalanced = (): boolean => cluster.unfinished === 0 && cluster.places[0] - cluster.places[1] <= 2;
   const grown = cluster.runUntil(isBalanced, LONGEST_MS);
-  print(`one in ten is added, and has its share after ${seconds(grown.tookMs)}: ${told(grown.work)}`);
+  print(`one in ten is added, and has its share after ${seconds(grown.tookMs)}: ${reported(grown.work)}`);
 }

@@ -97,7 +97,7 @@ if (![flags.rounds, flags.seconds, flags['value-bytes'], flags.kills, flags.mib]
   process.stderr.write('all options take numbers above 0\n');
   process.exit(2);
 }
-const told =
+const reported =
   flags.kills === undefined ? await untilStopped(compare) : await killTogether(Number(flags.kills), Number(flags.mib));
 const { cpus, cpuModel, node, loadAverage } = describeMachine(true);
-process.stdout.write(`${told}\n\n${cpus} x ${cpuModel}, load ${loadAverage.toFixed(1)}, Node ${node}\n`);
+process.stdout.write(`${reported}\n\n${cpus} x ${cpuModel}, load ${loadAverage.toFixed(1)}, Node ${node}\n`);

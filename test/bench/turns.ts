@@ -172,7 +172,7 @@ interface Meanwhile {
   readonly perSecond: number;
 }
 
-const told: Record<string, Record<string, number | string>> = {};
+const reported: Record<string, Record<string, number | string>> = {};
 try {
   await cluster.startAll();
   const redis = clientOf('n1');
@@ -205,22 +205,22 @@ try {
     others.postMessage('end');
     const [{ longestMs, failed, perSecond }] = (await once(others, 'message')) as [Meanwhile];
     const changed = before === (await epochs()) ? '' : 'groups changed';
-    told[name] = {
+    reported[name] = {
       'answer ms': tookMs,
       'longest turn ms': longest,
       'others wait ms': longestMs,
       'they ask a second': perSecond,
       failed,
-      says: error || changed,
+      waitForOutput: error || changed,
     };
-    console.log(name, JSON.stringify(told[name]));
+    console.log(name, JSON.stringify(reported[name]));
   }
   redis.disconnect();
   await others.terminate();
 } finally {
   await cluster.stop();
 }
-console.table(told);
+console.table(reported);
 console.log(
   `${KEYS} keys, ${options.clients} clients, ${nodes} nodes in ${mode} mode, ${cpus().length} x ${cpus()[0]?.model ?? 'unknown'}, Node ${process.version}`,
 );

@@ -28,10 +28,10 @@ describe('the check of a whole history', () => {
       fc.property(seeds, fc.nat(), fc.integer({ min: 0, max: 300 }), (seed, choice, lostPerMille) => {
         const events = generateEvents({ seed, operations: 150, keys: 3, clients: 5, lostPerMille });
         const correct = operationsOf(events);
-        const spoilt = withStaleRead(correct, choice);
-        fc.pre(spoilt !== undefined);
-        const changed = spoilt.find((operation, index) => operation.outcome !== correct[index]?.outcome);
-        const report = checkLinearizability(kvModel, spoilt);
+        const corrupted = withStaleRead(correct, choice);
+        fc.pre(corrupted !== undefined);
+        const changed = corrupted.find((operation, index) => operation.outcome !== correct[index]?.outcome);
+        const report = checkLinearizability(kvModel, corrupted);
         expect(report.verdict).toBe('violation');
         expect(report.violations.map(({ key }) => key)).toEqual([changed?.key]);
       }),
@@ -42,8 +42,8 @@ describe('the check of a whole history', () => {
     const events = generateEvents({ seed: 7, operations: 100_000, keys: 100, clients: 20, lostPerMille: 10 });
     const operations = operationsOf(events);
     expect(checkLinearizability(kvModel, operations)).toMatchObject({ verdict: 'linearizable', keyCount: 100 });
-    const spoilt = withStaleRead(operations.slice(-2000), 1000);
-    const stale = [...operations.slice(0, -2000), ...(spoilt ?? [])];
+    const corrupted = withStaleRead(operations.slice(-2000), 1000);
+    const stale = [...operations.slice(0, -2000), ...(corrupted ?? [])];
     expect(checkLinearizability(kvModel, stale).verdict).toBe('violation');
   });
 

@@ -117,7 +117,7 @@ export function withStaleRead(
   operations: readonly Operation<KvInput, KvResult>[],
   choice: number,
 ): Operation<KvInput, KvResult>[] | undefined {
-  const spoilt: Operation<KvInput, KvResult>[] = [];
+  const corrupted: Operation<KvInput, KvResult>[] = [];
   for (const read of operations) {
     if (read.input.type !== 'get' || read.outcome.type !== 'done') continue;
     const sets = operations.filter(
@@ -132,8 +132,8 @@ export function withStaleRead(
     const older = sets.find((set) => sets.some((newer) => set.returnedAt < newer.invokedAt));
     if (older?.input.type !== 'set' || older.outcome.type !== 'done' || older.outcome.result.type !== 'set') continue;
     const result: KvResult = { type: 'get', value: older.input.value, version: older.outcome.result.version };
-    spoilt.push({ ...read, outcome: { type: 'done', result } });
+    corrupted.push({ ...read, outcome: { type: 'done', result } });
   }
-  const chosen = spoilt[choice % Math.max(1, spoilt.length)];
+  const chosen = corrupted[choice % Math.max(1, corrupted.length)];
   return chosen && operations.map((operation) => (operation.id === chosen.id ? chosen : operation));
 }

@@ -79,24 +79,24 @@ function* logLines(text: string): Generator<LogLine> {
  */
 export function readJepsenLog(text: string): Operation<RegisterInput, RegisterResult>[] {
   const events: RegisterEvent[] = [];
-  const underWay = new Map<string, { readonly id: number; readonly operation: string }>();
+  const inFlight = new Map<string, { readonly id: number; readonly operation: string }>();
   let nextId = 0;
   for (const line of logLines(text)) {
     const { number, process, phase, operation } = line;
     if (phase === 'invoke') {
       const id = nextId++;
-      underWay.set(process, { id, operation });
+      inFlight.set(process, { id, operation });
       events.push({ type: 'invoke', id, client: process, key: KEY, input: inputOf(line), timeMs: number });
       continue;
     }
     if (phase !== 'ok' && phase !== 'fail' && phase !== 'info') {
       throw new HistoryFormatError(number, `:invoke, :ok, :fail or :info, not :${phase}`);
     }
-    const invoked = underWay.get(process);
+    const invoked = inFlight.get(process);
     if (invoked?.operation !== operation) {
       throw new HistoryFormatError(number, `a return of an operation that process ${process} has under way`);
     }
-    underWay.delete(process);
+    inFlight.delete(process);
     events.push(returnOf(line, invoked.id));
   }
   if (events.length === 0) throw new HistoryFormatError(1, 'lines such as "INFO  jepsen.util - 0 :invoke :read nil"');

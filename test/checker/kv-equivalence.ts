@@ -19,7 +19,7 @@ const MAX_LENGTHS = 20_000;
  * The lengths of an unobserved value that can explain the reply to an append: those just before an answered append, and
  * those from which unanswered appends can reach them. All other lengths are equivalent.
  */
-class TellingLengths {
+class SignificantLengths {
   /** Whether any reply reveals a length. */
   readonly matter: boolean;
   /** It is undefined if there are too many to list. */
@@ -33,8 +33,9 @@ class TellingLengths {
     }
     this.matter = this.lengths?.size !== 0;
     for (const { input, outcome } of operations) {
-      const tells = outcome.type === 'done' && outcome.result.type === 'append' && outcome.result.length !== undefined;
-      if (input.type === 'append' && outcome.type !== 'not-done' && !tells)
+      const reveals =
+        outcome.type === 'done' && outcome.result.type === 'append' && outcome.result.length !== undefined;
+      if (input.type === 'append' && outcome.type !== 'not-done' && !reveals)
         this.addShorterBy(Buffer.byteLength(input.value));
     }
   }
@@ -55,7 +56,7 @@ class ValueClasses {
   /** The observed values, sorted by code units, so that those with a common prefix are adjacent. */
   private readonly seen: readonly string[];
   private readonly integersMatter: boolean;
-  private readonly lengths: TellingLengths;
+  private readonly lengths: SignificantLengths;
   /** A short name for each distinguishable value, which keeps state keys short. */
   private readonly names = new Map<string, string>();
 
@@ -63,12 +64,12 @@ class ValueClasses {
     const results = operations.flatMap(({ outcome }) => (outcome.type === 'done' ? [outcome.result] : []));
     this.seen = [...new Set(results.flatMap(valuesIn))].sort();
     this.integersMatter = operations.some(({ input }) => input.type === 'incr');
-    this.lengths = new TellingLengths(operations);
+    this.lengths = new SignificantLengths(operations);
   }
 
   of(value: KvState['value']): string {
     if (value === null) return 'missing';
-    if (!this.isToldApart(value))
+    if (!this.isDistinguishable(value))
       return this.lengths.has(bytesOf(value)) ? `unseen, ${bytesOf(value)} bytes` : 'unseen';
     let name = this.names.get(value);
     if (name === undefined) {
@@ -80,11 +81,12 @@ class ValueClasses {
 
   /** Returns the value, or only its length if it is long and indistinguishable from others of that length. */
   shorten(value: KvState['value']): KvState['value'] {
-    if (typeof value !== 'string' || value.length <= MAX_UNSEEN_CHARACTERS || this.isToldApart(value)) return value;
+    if (typeof value !== 'string' || value.length <= MAX_UNSEEN_CHARACTERS || this.isDistinguishable(value))
+      return value;
     return { bytes: Buffer.byteLength(value) };
   }
 
-  private isToldApart(value: Exclude<KvState['value'], null>): value is string {
+  private isDistinguishable(value: Exclude<KvState['value'], null>): value is string {
     if (typeof value !== 'string') return false;
     return this.isPrefixOfSeen(value) || (this.integersMatter && INTEGER.test(value));
   }

@@ -60,8 +60,8 @@ describe('the layout of a timeline', () => {
 
 describe('the picture of a violation', () => {
   const events = generateEvents({ seed: 11, operations: 80, keys: 1, clients: 4, lostPerMille: 40 });
-  const spoilt = (withStaleRead(operationsOf(events), 3) ?? []).map((operation) => ({ ...operation, key: '<k&>' }));
-  const report = checkLinearizability(kvModel, spoilt);
+  const corrupted = (withStaleRead(operationsOf(events), 3) ?? []).map((operation) => ({ ...operation, key: '<k&>' }));
+  const report = checkLinearizability(kvModel, corrupted);
   const counterexamples = report.violations.map((failure) => shrinkViolation(kvModel, failure));
   const page = drawViolation(kvModel, counterexamples, {
     title: 'a <b>.jsonl',

@@ -52,9 +52,9 @@ describe('a violation', () => {
     fc.assert(
       fc.property(options, ({ seed, choice, lostPerMille }) => {
         const events = generateEvents({ seed, operations: 60, keys: 1, clients: 4, lostPerMille });
-        const spoilt = withStaleRead(operationsOf(events), choice);
-        fc.pre(spoilt !== undefined);
-        const counterexample = shrinkViolation(kvModel, onlyFailure(spoilt));
+        const corrupted = withStaleRead(operationsOf(events), choice);
+        fc.pre(corrupted !== undefined);
+        const counterexample = shrinkViolation(kvModel, onlyFailure(corrupted));
         const ids = counterexample.essential.map(({ id }) => id);
         expect(counterexample.minimal).toBe(true);
         expect(verdictOf(counterexample, new Set(ids))).toBe('violation');
@@ -68,8 +68,8 @@ describe('a violation', () => {
 
   it('that is too hard to shrink is still reported, and marked as not minimal', () => {
     const events = generateEvents({ seed: 3, operations: 60, keys: 1, clients: 4, lostPerMille: 0 });
-    const spoilt = withStaleRead(operationsOf(events), 5) ?? [];
-    const counterexample = shrinkViolation(kvModel, onlyFailure(spoilt), { maxStepsPerAttempt: 3 });
+    const corrupted = withStaleRead(operationsOf(events), 5) ?? [];
+    const counterexample = shrinkViolation(kvModel, onlyFailure(corrupted), { maxStepsPerAttempt: 3 });
     expect(counterexample).toMatchObject({ minimal: false, search: { verdict: 'violation' } });
   });
 });

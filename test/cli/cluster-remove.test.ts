@@ -26,7 +26,7 @@ interface Answers {
 }
 
 /** Returns the command's result and output. */
-async function remove(node: string, answers: Answers): Promise<{ readonly result: unknown; readonly said: string }> {
+async function remove(node: string, answers: Answers): Promise<{ readonly result: unknown; readonly output: string }> {
   const [reports, removals] = [[...answers.reports], [...answers.removals]];
   const answer = <T>(given: T | ErrorCode | undefined): Promise<T> =>
     typeof given === 'string' || given === undefined
@@ -46,7 +46,7 @@ async function remove(node: string, answers: Answers): Promise<{ readonly result
   const address = `127.0.0.1:${await server.listen('127.0.0.1:0')}`;
   const log = vi.spyOn(ClusterRemove.prototype, 'log').mockReturnValue();
   const result: unknown = await ClusterRemove.run([node, '--endpoints', address], import.meta.url);
-  return { result, said: log.mock.calls.flat().join('\n') };
+  return { result, output: log.mock.calls.flat().join('\n') };
 }
 
 test('a node that is gone when its removal is repeated counts as removed', async () => {
@@ -63,7 +63,7 @@ test('a node that is gone when its removal is repeated counts as removed', async
     }),
   ).toMatchObject({
     result: { node: 'n3', removed: true },
-    said: expect.stringContaining('n3 is no longer a member') as string,
+    output: expect.stringContaining('n3 is no longer a member') as string,
   });
 });
 

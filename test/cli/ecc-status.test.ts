@@ -7,7 +7,7 @@ import { statusTable } from '../../src/cli/tables/status-table.js';
 import { summary } from '../../src/reports/status/sentences.js';
 import { reportMap, type MapReport } from '../../src/cluster/map/map-report.js';
 import { EMPTY_MAP } from '../../src/cluster/map/cluster-map.js';
-import { groupOf, life, newMap, node as nodeId } from '../cluster/some-maps.js';
+import { groupOf, incarnationOf, newMap, node as nodeId } from '../cluster/some-maps.js';
 
 const CLUSTER_ID = '0123456789abcdef0123456789abcdef';
 const KIB = 1024;
@@ -47,7 +47,7 @@ const node = (number: number, changed: Partial<NodeReport> = {}): NodeReport => 
   leastAnswerMs: 0,
   startCommand: '',
   ecc: {
-    incarnation: life(number).incarnation,
+    incarnation: incarnationOf(number).incarnation,
     mapIndex: 9,
     leaseLeftMs: 412,
     k: 2,
@@ -110,8 +110,8 @@ describe('cluster status', () => {
   });
 
   test('shows that a restarted node is not in sync and has no lease', () => {
-    const { incarnation } = life(2, 2);
-    const anew = node(2, {
+    const { incarnation } = incarnationOf(2, 2);
+    const restarted = node(2, {
       ecc: {
         incarnation,
         mapIndex: 9,
@@ -126,7 +126,7 @@ describe('cluster status', () => {
         zone: '',
       },
     });
-    const row = cells(statusTable(report([node(1), anew, node(3)])).split('\n')[2]);
+    const row = cells(statusTable(report([node(1), restarted, node(3)])).split('\n')[2]);
     expect(row.slice(4, 6)).toEqual(['none', '0 of 3']);
   });
 
@@ -143,7 +143,7 @@ describe('cluster status', () => {
   test('shows that the positions of a removed node wait while no node has memory for them', () => {
     const { ecc } = node(4);
     if (ecc === undefined) throw new Error('a node that is up tells of ecc mode');
-    const told = (mostPlaces: number, clusterVersion: number, isMember = true) =>
+    const reported = (mostPlaces: number, clusterVersion: number, isMember = true) =>
       statusTable({
         ...report([
           node(1),
@@ -153,21 +153,21 @@ describe('cluster status', () => {
         ]),
         clusterVersion,
       }).split('\n\n')[1];
-    expect(told(2, 2)).toBe(
+    expect(reported(2, 2)).toBe(
       'if n3 stays down, a shard position of n3 is unassigned: no other node has free memory for it under its --max-memory',
     );
-    expect(told(0, 2, false)).toBe(
+    expect(reported(0, 2, false)).toBe(
       '3 shard positions of n3 are unassigned: no other node has free memory for them under its --max-memory',
     );
-    expect(told(3, 2)).toMatch(/^DEGRADED: cluster /);
-    expect(told(0, 1)).toMatch(/^DEGRADED: cluster /);
+    expect(reported(3, 2)).toMatch(/^DEGRADED: cluster /);
+    expect(reported(0, 1)).toMatch(/^DEGRADED: cluster /);
   });
 
   test('shows the progress of a resync', () => {
     const transfer = {
       group: 0,
       position: 0,
-      ...life(3),
+      ...incarnationOf(3),
       totalBytes: 8 * KIB,
       doneBytes: 4 * KIB,
       keptBytes: KIB,
@@ -175,7 +175,7 @@ describe('cluster status', () => {
     };
     const feeder = node(1, {
       ecc: {
-        ...life(1),
+        ...incarnationOf(1),
         mapIndex: 9,
         leaseLeftMs: 412,
         k: 2,
@@ -217,8 +217,14 @@ test.each<[string, string, ClusterReport]>([
 describe('cluster map', () => {
   test('has a row for every group, with the holder and the acting primary of each position', () => {
     const group = groupOf(newMap(2, 1));
-    const joining = [{ ...life(2, 2), joinIndex: 8 }];
-    const changed = { ...group, epoch: 2, inSync: [life(1), life(3)], joining, acting: [null, nodeId(3)] };
+    const joining = [{ ...incarnationOf(2, 2), joinIndex: 8 }];
+    const changed = {
+      ...group,
+      epoch: 2,
+      inSync: [incarnationOf(1), incarnationOf(3)],
+      joining,
+      acting: [null, nodeId(3)],
+    };
     const map = reportMap({ k: 2, m: 1, groups: [changed] }, 9);
     const lines = mapTable(report([node(1), node(2), down(3)], map)).split('\n');
     expect(cells(lines[0])).toEqual(['group', 'epoch', 'data 0', 'data 1', 'parity']);

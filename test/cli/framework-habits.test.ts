@@ -53,8 +53,8 @@ test.each([
   ['version', 0, 'dcache/'],
   ['kv ls --help', 2, 'did you mean "dcache kv scan"?'],
   ['help nonsense', 2, 'there is no command "dcache nonsense"'],
-])('`dcache %s` exits with %i and prints %s', async (typed, exitCode, said) => {
+])('`dcache %s` exits with %i and prints %s', async (typed, exitCode, output) => {
   const result = await commandHere(typed.split(' '));
-  expect(result.stdout + result.stderr).toContain(said);
+  expect(result.stdout + result.stderr).toContain(output);
   expect(result.exitCode).toBe(exitCode);
 });

@@ -2,7 +2,7 @@
 import type { ClusterReport, EccNodeReport, NodeReport, TransferReport } from '../../src/reports/cluster-report.js';
 import type { ClusterMap } from '../../src/cluster/map/cluster-map.js';
 import { reportMap } from '../../src/cluster/map/map-report.js';
-import { life } from '../cluster/some-maps.js';
+import { incarnationOf } from '../cluster/some-maps.js';
 
 type Changes = Readonly<Record<number, Partial<NodeReport>>>;
 
@@ -41,7 +41,7 @@ export function reportOf(number: number, mode: 'ecc' | 'raft', changed: Partial<
 }
 
 export function eccOf(number: number, changed: Partial<EccNodeReport> = {}): EccNodeReport {
-  const { incarnation } = life(number);
+  const { incarnation } = incarnationOf(number);
   const numbers = { mapIndex: 9, leaseLeftMs: 400, k: 2, m: 1, candidateBytes: 0, refillPauseMs: 0, mostPlaces: 0 };
   return { ...numbers, incarnation, lostGroups: [], transfers: [], zone: '', ...changed };
 }
@@ -68,5 +68,5 @@ export function clusterOf(map: ClusterMap | undefined, changed: Changes = {}): C
 /** Returns the state of group 0 on n`number`. */
 export function transferTo(number: number, changed: Partial<TransferReport> = {}): TransferReport {
   const bytes = { totalBytes: 4_096, doneBytes: 1_024, keptBytes: 0, bytesPerSecond: 512 };
-  return { group: 0, position: 0, ...life(number), ...bytes, ...changed };
+  return { group: 0, position: 0, ...incarnationOf(number), ...bytes, ...changed };
 }

@@ -55,14 +55,14 @@ test('invalid input is refused with a remedy, and nothing is overwritten', async
     stderr: expect.stringMatching(/is not a valid client/) as string,
   });
   // These names would overwrite the authority, its key, or the node's certificate.
-  for (const [args, told] of [
+  for (const [args, reported] of [
     [['--client', 'ca-key'], /ca-key\.pem is reserved for a key: choose another name/],
     [['n1-key=10.0.0.1'], /n1-key\.pem is reserved for a key: choose another name/],
     [['ca'], /ca\.pem is reserved for the CA: choose another name/],
     [['n1', '--client', 'n1'], /n1 is named twice: each node and client needs a unique name/],
     [['admin=10.0.0.1'], /admin is named twice: without --client, the client certificate gets that name/],
   ] as const) {
-    expect(await init(...args)).toMatchObject({ exitCode: 2, stderr: expect.stringMatching(told) as string });
+    expect(await init(...args)).toMatchObject({ exitCode: 2, stderr: expect.stringMatching(reported) as string });
   }
   expect(readdirSync(folder)).toEqual([]);
   expect(await init('n1')).toMatchObject({ exitCode: 0 });

@@ -50,13 +50,13 @@ function clientOf<V>(options: ConstructorParameters<typeof DcacheClient<V>>[0]):
 test("applications receive each other's messages, decoded by their codec", async () => {
   const [one, other] = await openNodes(2);
   const [a, b] = [one, other].map((node) => clientOf({ endpoints: [node?.address ?? ''], codec: jsonCodec }));
-  const heard: unknown[] = [];
-  const stop = await a?.subscribe('news', (value, channel) => heard.push([value, channel]));
-  await a?.subscribe({ pattern: 'n*' }, (value, channel) => heard.push(['by pattern', value, channel]));
+  const received: unknown[] = [];
+  const stop = await a?.subscribe('news', (value, channel) => received.push([value, channel]));
+  await a?.subscribe({ pattern: 'n*' }, (value, channel) => received.push(['by pattern', value, channel]));
   expect(await b?.publish('news', { price: 7 })).toBe(2);
-  await waitFor('both have heard it', () => heard.length === 2);
-  expect(heard).toContainEqual([{ price: 7 }, 'news']);
-  expect(heard).toContainEqual(['by pattern', { price: 7 }, 'news']);
+  await waitFor('both have heard it', () => received.length === 2);
+  expect(received).toContainEqual([{ price: 7 }, 'news']);
+  expect(received).toContainEqual(['by pattern', { price: 7 }, 'news']);
   await stop?.();
   expect(await b?.publish('news', 8)).toBe(1);
 });
@@ -65,17 +65,17 @@ test('a subscriber moves to another node when its node dies, and learns that it 
   const [one, other] = await openNodes(2);
   const endpoints = [one?.address ?? '', other?.address ?? ''];
   const [listener, publisher] = [clientOf<string>({ endpoints }), clientOf<string>({ endpoints: endpoints.slice(1) })];
-  const heard: string[] = [];
+  const received: string[] = [];
   let missed = 0;
   await listener.subscribe(
     'news',
-    (value) => heard.push(value),
+    (value) => received.push(value),
     () => missed++,
   );
   await one?.stop();
   await waitFor('it listens again', () => missed === 1);
   expect(await publisher.publish('news', 'still here')).toBe(1);
-  await waitFor('it has heard that', () => heard.length === 1);
+  await waitFor('it has heard that', () => received.length === 1);
 });
 
 test('an undecodable message is reported, and a forbidden channel is refused', async () => {
@@ -91,15 +91,15 @@ test('an undecodable message is reported, and a forbidden channel is refused', a
   const [node] = await openNodes(1, access);
   const endpoints = [node?.address ?? ''];
   const [texts, bytes] = [clientOf({ endpoints }), clientOf({ endpoints, codec: bufferCodec })];
-  const told: string[] = [];
+  const reported: string[] = [];
   await texts.subscribe(
     'shop:1',
     () => expect.unreachable(),
-    ({ code }) => told.push(code),
+    ({ code }) => reported.push(code),
   );
   await bytes.publish('shop:1', Buffer.from([0xff]));
-  await waitFor('it is told', () => told.length === 1);
-  expect(told).toEqual(['VALUE_UNREADABLE']);
+  await waitFor('it is told', () => reported.length === 1);
+  expect(reported).toEqual(['VALUE_UNREADABLE']);
   await expect(texts.subscribe('bank', () => undefined)).rejects.toMatchObject({ code: 'NOT_ALLOWED' });
   await expect(texts.publish('bank', '1')).rejects.toMatchObject({ code: 'NOT_ALLOWED' });
 });
@@ -127,8 +127,8 @@ test('a client that tries several nodes subscribes once, at the one that it reac
 test('a message may be large', async () => {
   const [node] = await openNodes(1);
   const client = clientOf<string>({ endpoints: [node?.address ?? ''] });
-  let heard = '';
-  await client.subscribe('news', (text) => (heard = text));
+  let received = '';
+  await client.subscribe('news', (text) => (received = text));
   expect(await client.publish('news', 'x'.repeat(2_000_000))).toBe(1);
-  await waitFor('it has heard that', () => heard.length === 2_000_000);
+  await waitFor('it has heard that', () => received.length === 2_000_000);
 });

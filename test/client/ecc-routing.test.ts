@@ -22,7 +22,7 @@ beforeEach(async () => {
   const answers = mapAnswers();
   nodes = await Promise.all([1, 2, 3].map(() => FakeNode.start(answers)));
   mapIndex = 1;
-  tell(nodes, primaries());
+  announce(nodes, primaries());
   client = await connected();
   await client.mget(KEYS);
   await waitFor('all are connected', () => nodes.every(({ sessions }) => sessions === 1));
@@ -43,14 +43,14 @@ afterEach(async () => {
 
 /**
  * Returns the address of each partition's primary.
- * @param stand Replaces a node, by index.
+ * @param replacements Replaces a node, by index.
  */
-function primaries(stand: Readonly<Record<number, number>> = {}): string[] {
+function primaries(replacements: Readonly<Record<number, number>> = {}): string[] {
   const holders = [0, 1, 1, 2, 2, 0];
-  return holders.map((holder) => nodes[stand[holder] ?? holder]?.address ?? '');
+  return holders.map((holder) => nodes[replacements[holder] ?? holder]?.address ?? '');
 }
 
-function tell(listeners: readonly FakeNode[], addresses: readonly string[]): void {
+function announce(listeners: readonly FakeNode[], addresses: readonly string[]): void {
   const all = nodes.map(({ address }) => address);
   for (const node of listeners) node.setTopology(eccTopology(all, K, addresses, mapIndex));
 }
@@ -102,7 +102,7 @@ test('a new map is followed as soon as a node sends it', async () => {
   await client.mget(KEYS);
   mapIndex = 2;
   const acting = primaries({ 1: 2 });
-  tell(nodes, acting);
+  announce(nodes, acting);
   await waitFor('the old primary is left', () => nodes[1]?.sessions === 0);
   for (const node of nodes) node.received.length = 0;
   await client.mget(KEYS);

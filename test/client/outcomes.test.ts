@@ -53,7 +53,7 @@ function failingOnce(code: ErrorCode): Answer {
   };
 }
 
-async function nobody(): Promise<string> {
+async function unreachable(): Promise<string> {
   const [port] = await freePorts(1);
   return `127.0.0.1:${port}`;
 }
@@ -89,13 +89,13 @@ describe('a request that is definitely not done', () => {
 
   test('is sent to the next endpoint if the first does not respond', async () => {
     const node = await fakeNode();
-    const client = clientOf([await nobody(), node]);
+    const client = clientOf([await unreachable(), node]);
     await client.set('key', 'v');
     expect(await client.get('key')).toBe('v');
   });
 
   test('fails with UNREACHABLE if no endpoint responds', async () => {
-    const client = clientOf([await nobody(), await nobody()]);
+    const client = clientOf([await unreachable(), await unreachable()]);
     await expect(client.set('key', 'v')).rejects.toMatchObject({ code: 'UNREACHABLE', outcome: 'not-done' });
   });
 
@@ -182,10 +182,10 @@ describe('a deadline', () => {
   });
 
   test('of a request reaches the node', async () => {
-    let told = 0;
-    const node = await fakeNode((_request, timeoutMs) => ({ type: 'count', keys: (told = timeoutMs) }));
+    let reported = 0;
+    const node = await fakeNode((_request, timeoutMs) => ({ type: 'count', keys: (reported = timeoutMs) }));
     await clientOf([node]).count({ timeoutMs: 123_456 });
-    expect(told).toBe(123_456);
+    expect(reported).toBe(123_456);
   });
 
   test('holds for one request and leaves the others alone', async () => {
@@ -269,7 +269,7 @@ describe('close', () => {
   });
 
   test('of a client that was never used does nothing, twice', async () => {
-    const client = new DcacheClient({ endpoints: [await nobody()] });
+    const client = new DcacheClient({ endpoints: [await unreachable()] });
     await client.close();
     await client.close();
   });
@@ -286,10 +286,10 @@ test.each<[string, DcacheClientOptions]>([
 });
 
 test.each([
-  { what: 'ends in that millisecond already', changed: false, applied: true, told: true },
-  { what: 'is at a node of release 0.1.0', changed: true, applied: false, told: true },
-  { what: 'is missing', changed: false, applied: false, told: false },
-])('expire of a key that $what: $told', async ({ changed, applied, told }) => {
+  { what: 'ends in that millisecond already', changed: false, applied: true, reported: true },
+  { what: 'is at a node of release 0.1.0', changed: true, applied: false, reported: true },
+  { what: 'is missing', changed: false, applied: false, reported: false },
+])('expire of a key that $what: $told', async ({ changed, applied, reported }) => {
   const node = await fakeNode(() => ({ type: 'expire', changed, applied }));
-  expect(await clientOf([node]).expire('key', 1_000)).toBe(told);
+  expect(await clientOf([node]).expire('key', 1_000)).toBe(reported);
 });

@@ -28,13 +28,13 @@ test("reports a node's error in preference to another's silence", () => {
 });
 
 test('prefers the node that sees the most peers if several lack nodes', () => {
-  const told = (...messages: string[]): string => {
+  const reported = (...messages: string[]): string => {
     const round = new Round();
     messages.forEach((message, i) => round.add(`n${i}:1`, new DcacheError('NOT_ENOUGH_NODES', message)));
     return round.verdict().message;
   };
-  expect(told('group 0 waits for n4', '1 of 5 nodes up, 3 needed')).toBe('group 0 waits for n4');
-  expect(told('2 of 5 nodes up, 3 needed', '1 of 5 nodes up, 3 needed')).toBe('2 of 5 nodes up, 3 needed');
+  expect(reported('group 0 waits for n4', '1 of 5 nodes up, 3 needed')).toBe('group 0 waits for n4');
+  expect(reported('2 of 5 nodes up, 3 needed', '1 of 5 nodes up, 3 needed')).toBe('2 of 5 nodes up, 3 needed');
 });
 
 test('names all nodes that were asked if none responds', () => {

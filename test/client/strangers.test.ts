@@ -1,6 +1,6 @@
 /** Tests a client after another cluster has taken over one of its cluster's addresses. */
 import { afterEach, expect, test } from 'vitest';
-import { bondTo } from '../../src/grpc/cluster-bond.js';
+import { pinTo } from '../../src/grpc/cluster-bond.js';
 import { SessionClient } from '../../src/grpc/session/session-client.js';
 import { DcacheClient } from '../../src/index.js';
 import { FakeNode, mapAnswers } from '../support/fake-node.js';
@@ -38,7 +38,7 @@ test('is refused by the node as well, from the first message on', async () => {
     stranger.address,
     undefined,
     undefined,
-    bondTo(() => OURS),
+    pinTo(() => OURS),
   );
   const key = Uint8Array.of(1);
   const write = { type: 'set', key, value: key, lifetime: FOREVER, condition: ALWAYS, returnOld: false } as const;
@@ -53,7 +53,7 @@ test('has nothing wait at a node that may be founding another cluster', async ()
     stranger.address,
     undefined,
     undefined,
-    bondTo(() => OURS),
+    pinTo(() => OURS),
   );
   const key = Uint8Array.of(1);
   const write = { type: 'set', key, value: key, lifetime: FOREVER, condition: ALWAYS, returnOld: false } as const;

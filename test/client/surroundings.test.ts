@@ -90,15 +90,15 @@ test("a listener's exception reaches the process, the other listeners are called
     return Promise.resolve();
   });
   const error = new Error('the pager is unreachable');
-  let told = 0;
+  let reported = 0;
   client.on('loss', () => {
     throw error;
   });
-  client.on('loss', () => told++);
+  client.on('loss', () => reported++);
   node.setTopology(eccTopology([node.address], 1, [node.address], 1, [0]));
   await client.set('fruit', 'cherry');
   node.setTopology(eccTopology([node.address], 1, [node.address], 2, [1]));
-  await waitFor('the loss is told', () => told === 1 && thrown.length === 1);
+  await waitFor('the loss is told', () => reported === 1 && thrown.length === 1);
   expect(thrown).toEqual([error]);
   expect(await client.get('fruit')).toBe('cherry');
 });

@@ -26,7 +26,7 @@ import { NodeObserver } from '../../src/cluster/map/node-observer.js';
 import { LeaseHolder, type LeaseGrant } from '../../src/cluster/leases/lease-holder.js';
 import type { Declaration, MapCommand } from '../../src/cluster/map/map-commands.js';
 import { primaryRoles } from '../../src/cluster/map/observations.js';
-import { life } from './some-maps.js';
+import { incarnationOf } from './some-maps.js';
 
 const STEP_MS = 10;
 
@@ -122,7 +122,7 @@ export class LeaseSimulation {
   constructor(seed: number, code: Code) {
     this.prng = new Prng(seed);
     this.code = code;
-    this.processes = Array.from({ length: code.k + code.m }, (_, i) => this.start(life(i + 1)));
+    this.processes = Array.from({ length: code.k + code.m }, (_, i) => this.start(incarnationOf(i + 1)));
     this.elect();
   }
 
@@ -166,7 +166,7 @@ export class LeaseSimulation {
   }
 
   private step(): void {
-    if (!this.healed) this.makeTrouble();
+    if (!this.healed) this.injectFault();
     this.deliver();
     for (const process of this.processes) {
       if (process.pausedUntilMs > this.nowMs) continue;
@@ -177,14 +177,14 @@ export class LeaseSimulation {
     this.check();
   }
 
-  private makeTrouble(): void {
+  private injectFault(): void {
     const { prng } = this;
     const number = prng.below(this.processes.length);
     const process = this.processes[number];
     assert(process !== undefined, 'a process');
     if (prng.chance(1, 700)) process.pausedUntilMs = this.nowMs + prng.between(100, 3_000);
     if (prng.chance(1, 300) && this.canSpare(process.member)) {
-      this.processes[number] = this.start(life(number + 1, (process.member.incarnation % 100) + 1));
+      this.processes[number] = this.start(incarnationOf(number + 1, (process.member.incarnation % 100) + 1));
     }
     if (prng.chance(1, 300)) process.leaving = !process.leaving;
     if (prng.chance(1, 300)) process.stubbornUntilMs = this.nowMs + prng.between(1_000, 4_000);

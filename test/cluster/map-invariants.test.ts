@@ -17,7 +17,7 @@ import {
   type Group,
 } from '../../src/cluster/map/cluster-map.js';
 import type { MapCommand } from '../../src/cluster/map/map-commands.js';
-import { declared, groupOf, life, newMap } from './some-maps.js';
+import { declared, groupOf, incarnationOf, newMap } from './some-maps.js';
 
 const CODES = [
   [1, 0],
@@ -75,7 +75,7 @@ function commandFrom(map: ClusterMap, step: Step): MapCommand | undefined {
       return { type: 'renew', group: id, epoch };
     case 'join': {
       const nodeId = holders[step.place % holders.length];
-      const member = life(Number(nodeId?.slice(1)), step.incarnation);
+      const member = incarnationOf(Number(nodeId?.slice(1)), step.incarnation);
       const replaces = joining.find((other) => other.nodeId === nodeId)?.joinIndex ?? 0;
       return { type: 'join', group: id, epoch, member, replaces };
     }
@@ -85,7 +85,7 @@ function commandFrom(map: ClusterMap, step: Step): MapCommand | undefined {
         group: id,
         epoch,
         position: step.place % holders.length,
-        member: life(20 + step.place),
+        member: incarnationOf(20 + step.place),
       };
     case 'stop-joining':
       return learner && { type: 'stop-joining', group: id, member: learner, joinIndex: learner.joinIndex };
@@ -99,14 +99,16 @@ function commandFrom(map: ClusterMap, step: Step): MapCommand | undefined {
     case 'raise-floor':
       return { type: 'raise-floor', group: id, versionFloor: group.versionFloor + step.place };
     case 'cold-start': {
-      const members = holders.map((nodeId) => life(Number(nodeId.slice(1)), step.incarnation));
+      const members = holders.map((nodeId) => incarnationOf(Number(nodeId.slice(1)), step.incarnation));
       return { type: 'cold-start', epochs: map.groups.map((other) => other.epoch), members };
     }
     case 'accept-loss':
       return loss(group, map.k, step);
     case 'replace-holder': {
       const holder = holders[step.place % holders.length];
-      return holder && { type: 'replace-holder', group: id, epoch, holder, by: life(10 + step.incarnation).nodeId };
+      return (
+        holder && { type: 'replace-holder', group: id, epoch, holder, by: incarnationOf(10 + step.incarnation).nodeId }
+      );
     }
     case 'acknowledge-loss':
       return { type: 'acknowledge-loss', group: id, lossGeneration: group.lossGeneration };
@@ -122,7 +124,7 @@ function loss(group: Group, k: number, { place, incarnation }: Step): MapCommand
   const beginners = holders
     .slice(0, k)
     .filter((nodeId) => !knows && !names.includes(nodeId))
-    .map((nodeId) => life(Number(nodeId.slice(1)), incarnation));
+    .map((nodeId) => incarnationOf(Number(nodeId.slice(1)), incarnation));
   return { type: 'accept-loss', group: id, epoch, survivors, beginners };
 }
 

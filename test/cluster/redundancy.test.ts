@@ -8,7 +8,7 @@ import {
   type ReportedCluster,
   type ReportedNode,
 } from '../../src/cluster/redundancy.js';
-import { applyAll, life, newMap } from './some-maps.js';
+import { applyAll, incarnationOf, newMap } from './some-maps.js';
 
 const MAP = newMap(2, 1);
 
@@ -19,7 +19,7 @@ const node = (number: number, changed: Partial<ReportedNode> = {}): ReportedNode
   role: number === 1 ? 'leader' : 'follower',
   applied: 9,
   clusterSize: 3,
-  ecc: { incarnation: life(number).incarnation },
+  ecc: { incarnation: incarnationOf(number).incarnation },
   ...changed,
 });
 const cluster = (
@@ -44,7 +44,10 @@ describe('a cluster is fully redundant', () => {
     ['one does not serve', cluster(undefined, { 2: { notServing: 'it starts' } })],
     ['one does not vote', cluster(undefined, { 3: { role: 'learner' } })],
     ['a process life that the map has is over', cluster(MAP, { 3: { ecc: { incarnation: 7 } } })],
-    ['one is out of a group', cluster(applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: life(3) }]))],
+    [
+      'one is out of a group',
+      cluster(applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: incarnationOf(3) }])),
+    ],
     ['the groups have not been created', { ...cluster(MAP), map: { k: 0, m: 0, mapIndex: 3, groups: [] } }],
     ['a holder was removed of the cluster', { ...cluster(MAP), nodes: [node(1), node(2)] }],
   ])('not while %s', (_, seen) => {

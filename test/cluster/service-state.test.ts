@@ -3,7 +3,7 @@ import type { NodeId } from '../../src/base/ids.js';
 import { EMPTY_MAP, type ClusterMap, type Group } from '../../src/cluster/map/cluster-map.js';
 import { reportMap } from '../../src/cluster/map/map-report.js';
 import { describeService, serviceState } from '../../src/cluster/service-state.js';
-import { life, newMap, nodes } from './some-maps.js';
+import { incarnationOf, newMap, nodes } from './some-maps.js';
 
 const NODES = nodes(5);
 const [, , n3, n4] = NODES as [NodeId, NodeId, NodeId, NodeId];
@@ -52,8 +52,8 @@ describe('a cluster of RS(3,2) on five nodes', () => {
     expect(sentence({ map: left })).toBe(
       'serving; no further node may fail; groups 0, 1, 2, 3, 4 lost data in a declared loss (`dcache cluster recover --acknowledge-loss` hides this note)',
     );
-    const anew = mapWith(() => ({ lossGeneration: 1, loss: 'began-empty' }));
-    expect(sentence({ map: anew })).toContain('all nodes were stopped, so the cache started empty');
+    const restarted = mapWith(() => ({ lossGeneration: 1, loss: 'began-empty' }));
+    expect(sentence({ map: restarted })).toContain('all nodes were stopped, so the cache started empty');
     expect(sentence({ map: mapWith(() => ({ lossGeneration: 1 })) })).toBe('serving; 2 more nodes may fail');
   });
 
@@ -76,8 +76,8 @@ describe('a cluster of RS(3,2) on five nodes', () => {
 
   test('reports which node resyncs, and its progress', () => {
     const map = mapWith((group) => {
-      const joining = [{ ...life(3, 2), joinIndex: 9 }];
-      const back = group.inSync.map((member) => (member.nodeId === n3 ? life(3, 2) : member));
+      const joining = [{ ...incarnationOf(3, 2), joinIndex: 9 }];
+      const back = group.inSync.map((member) => (member.nodeId === n3 ? incarnationOf(3, 2) : member));
       return group.id < 2 ? { ...without(n3)(group), joining } : { inSync: back };
     });
     expect(sentence({ map, restarted: [n3] })).toBe(
@@ -109,7 +109,7 @@ describe('a cluster of RS(3,2) on five nodes', () => {
 test.each([
   [3, 'initializing the cluster (3 of 5 nodes present; waiting a few seconds for the others)'],
   [5, 'initializing the cluster (5 of 5 nodes present)'],
-])('a cluster of RS(2,1) with %i of its five nodes up reports which it waits for', (up, told) => {
+])('a cluster of RS(2,1) with %i of its five nodes up reports which it waits for', (up, reported) => {
   const attendance = { nodes: 5, up, votersUp: up, votersNeeded: 3, isUp: () => true, lostGroups: [] };
-  expect(describeService(serviceState(reportMap(EMPTY_MAP, 7), 3, true, attendance))).toBe(told);
+  expect(describeService(serviceState(reportMap(EMPTY_MAP, 7), 3, true, attendance))).toBe(reported);
 });

@@ -18,12 +18,12 @@ export const node = (number: number): NodeId => `n${number}` as NodeId;
 export const nodes = (count: number): NodeId[] => Array.from({ length: count }, (_, i) => node(i + 1));
 
 /** Returns node n`number` in its first incarnation, or a later one. */
-export const life = (number: number, incarnation = 1): GroupMember => ({
+export const incarnationOf = (number: number, incarnation = 1): GroupMember => ({
   nodeId: node(number),
   incarnation: (100 * number + incarnation) as Incarnation,
 });
-export const lives = (count: number, incarnation = 1): GroupMember[] =>
-  Array.from({ length: count }, (_, i) => life(i + 1, incarnation));
+export const incarnations = (count: number, incarnation = 1): GroupMember[] =>
+  Array.from({ length: count }, (_, i) => incarnationOf(i + 1, incarnation));
 
 /**
  * Returns a map with the default groups, with all members in their first incarnation. Group 0 has position i on node
@@ -31,7 +31,7 @@ export const lives = (count: number, incarnation = 1): GroupMember[] =>
  */
 export function newMap(k: number, m: number, groupsPerNode = 1): ClusterMap {
   const groups = defaultGroups(nodes(k + m), k, m, groupsPerNode);
-  return applyMapCommand(EMPTY_MAP, { type: 'create-groups', k, m, groups, members: lives(k + m) }, 1);
+  return applyMapCommand(EMPTY_MAP, { type: 'create-groups', k, m, groups, members: incarnations(k + m) }, 1);
 }
 
 export function groupOf(map: ClusterMap, id = 0): Group {
@@ -264,9 +264,9 @@ export function declared(
  * Returns the map after the first node has left all groups and rejoined each as a learner, in its second incarnation.
  */
 export function withFirstNodeBack(map: ClusterMap): ClusterMap {
-  const out = map.groups.map(({ id }) => ({ type: 'remove', group: id, epoch: 1, member: life(1) }) as const);
+  const out = map.groups.map(({ id }) => ({ type: 'remove', group: id, epoch: 1, member: incarnationOf(1) }) as const);
   const back = map.groups.map(({ id }) => {
-    return { type: 'join', group: id, epoch: 2, member: life(1, 2), replaces: 0 } as const;
+    return { type: 'join', group: id, epoch: 2, member: incarnationOf(1, 2), replaces: 0 } as const;
   });
   return applyAll(map, [...out, ...back]);
 }
@@ -277,7 +277,7 @@ export function firstNodeIsComplete(
   ...places: readonly (readonly [group: number, position: number])[]
 ) {
   const declarations = places.map(([group, position]) =>
-    declared(map, group, position, life(1, 2), groupOf(map, group).joining[0]?.joinIndex ?? 0),
+    declared(map, group, position, incarnationOf(1, 2), groupOf(map, group).joining[0]?.joinIndex ?? 0),
   );
   return { declarations };
 }

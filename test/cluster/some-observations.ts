@@ -10,7 +10,7 @@ import { EMPTY_REPORT, type DataReport, type Heartbeat } from '../../src/cluster
 import type { MapCommand } from '../../src/cluster/map/map-commands.js';
 import { planMapChanges } from '../../src/cluster/map/map-planner.js';
 import type { NodeObservation, Observations } from '../../src/cluster/map/observations.js';
-import { life } from './some-maps.js';
+import { incarnationOf } from './some-maps.js';
 
 export const NOW = 100_000;
 export const TIMINGS = DEFAULT_ECC_TIMINGS;
@@ -50,10 +50,10 @@ export function observe(
   const leases: Observations['leases'][number][] = [];
   for (let number = 1; number <= count; number++) {
     const { incarnation = 1, heardMsAgo = 50, cameMsAgo = 60_000, report = {}, leased = true } = changes[number] ?? {};
-    const member = life(number, Math.max(1, incarnation));
+    const member = incarnationOf(number, Math.max(1, incarnation));
     if (leased)
       leases.push({
-        member: life(number),
+        member: incarnationOf(number),
         endMs: NOW + withDrift(TIMINGS, TIMINGS.leaseMs) - 50,
         earlierEndsMs: new Map(),
       });
@@ -96,5 +96,5 @@ export function observe(
 /** A report that so many Appends to each of these nodes have been unacknowledged for too long. */
 export function waitingFor(...numbers: number[]): Partial<DataReport> {
   const ageMs = TIMINGS.linkTimeoutMs + 1;
-  return { unacknowledged: numbers.map((number) => ({ nodeId: life(number).nodeId, ageMs })) };
+  return { unacknowledged: numbers.map((number) => ({ nodeId: incarnationOf(number).nodeId, ageMs })) };
 }

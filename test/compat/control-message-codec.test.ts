@@ -3,18 +3,18 @@ import { expect, test } from 'vitest';
 import { decodeControlMessage, encodeControlMessage } from '../../src/compat/control-message-codec.js';
 import { MalformedBytes } from '../../src/base/byte-reader.js';
 import { EMPTY_REPORT } from '../../src/cluster/leases/heartbeat.js';
-import { life } from '../cluster/some-maps.js';
+import { incarnationOf } from '../cluster/some-maps.js';
 
 const heartbeat = {
   ...EMPTY_REPORT,
-  ...life(1),
+  ...incarnationOf(1),
   zone: '',
   sequence: 3,
   answeredIn: 2,
   letGo: [{ group: 1, epoch: 2 }],
 };
 const reply = {
-  incarnation: life(1).incarnation,
+  incarnation: incarnationOf(1).incarnation,
   sequence: 3,
   term: 2,
   leaseMs: 500,

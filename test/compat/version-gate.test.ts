@@ -25,12 +25,12 @@ afterEach(() => {
 
 test('a hash is refused, with what to do about it', async () => {
   const refused = cache.service.executeWithRetry(NODE_AUTH_CONTEXT, HSET);
-  const told = expect(refused).rejects.toMatchObject({
+  const reported = expect(refused).rejects.toMatchObject({
     code: 'INVALID_ARGUMENT',
     message: expect.stringMatching(/^hashes need release .* on all nodes/) as string,
   });
   await vi.runAllTimersAsync();
-  await told;
+  await reported;
   expect(asked).toEqual([]);
 });
 

@@ -64,10 +64,10 @@ describe('a block', () => {
     const block = blockOf(value, dictionary);
     fc.assert(
       fc.property(fc.nat(block.length - 1), fc.nat(255), fc.nat(block.length), (at, byte, end) => {
-        const spoilt = block.slice(0, end);
-        if (at < end) spoilt[at] = byte;
+        const corrupted = block.slice(0, end);
+        if (at < end) corrupted[at] = byte;
         try {
-          expect(valueOf(spoilt, value.length, dictionary)).toHaveLength(value.length);
+          expect(valueOf(corrupted, value.length, dictionary)).toHaveLength(value.length);
         } catch (error) {
           expect(error).toBeInstanceOf(MalformedBytes);
         }

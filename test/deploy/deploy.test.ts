@@ -145,13 +145,13 @@ describe('the manifests for Kubernetes', () => {
 
   it('start nodes that know each other by the names of their pods', async () => {
     for (const name of names) {
-      const told: Record<string, string> = { ...imageEnvironment };
+      const reported: Record<string, string> = { ...imageEnvironment };
       for (const { name: variable, value, valueFrom } of container?.env ?? []) {
         const field = valueFrom?.fieldRef.fieldPath === 'metadata.name' ? name : 'a';
-        told[variable] = (value ?? field).replace(/\$\((\w+)\)/g, (_, other: string) => told[other] ?? '');
+        reported[variable] = (value ?? field).replace(/\$\((\w+)\)/g, (_, other: string) => reported[other] ?? '');
       }
-      delete told['DCACHE_CLUSTER_SECRET_FILE']; // not installed
-      const config = await configOf(told);
+      delete reported['DCACHE_CLUSTER_SECRET_FILE']; // not installed
+      const config = await configOf(reported);
       expect(config).toMatchObject({ nodeId: name, advertiseHost: `${name}.dcache-nodes`, ecc: { k: 3, m: 2 } });
       expect(config.founders.map(({ nodeId }) => nodeId)).toEqual(names);
       // Every other field of the pod, including its namespace, is "a" here.

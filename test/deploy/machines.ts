@@ -57,7 +57,7 @@ export class Network {
     mkdirSync(home);
     const program = `#!/bin/sh\nexec '${process.execPath}' '${join(ROOT, 'bin/dcache')}' "$@"\n`;
     writeFileSync(join(home, 'dcache'), program, { mode: 0o755 });
-    await this.bridge.says('ready');
+    await this.bridge.waitForOutput('ready');
     const boot = `
       ip link add eth0 type veth peer name port${number} netns ${this.bridge.pid}
       nsenter --target ${this.bridge.pid} --net ip link set port${number} master lan up
@@ -65,7 +65,7 @@ export class Network {
       ${PRIVATE_DIRECTORIES}
       ${KEEP_NAMESPACES}`;
     const holder = this.enter(this.bridge, home, ['unshare', '--net', '--mount', 'bash', '-ec', boot]);
-    await holder.says('ready');
+    await holder.waitForOutput('ready');
     // A script has its own PID namespace, so killing it ends all its processes.
     const shell = ['--mount', '--wd', 'unshare', '--pid', '--kill-child', '--mount-proc', 'sh', '-ec'];
     const start: Machine['start'] = (script, env) => this.enter(holder, home, [...shell, script], env);

@@ -55,7 +55,7 @@ async function startQuickstart(): Promise<() => Promise<void>> {
     symlinkSync(join(ROOT, 'node_modules', name), join(folder, 'node_modules', name));
   }
   cluster = new Child('npm run quickstart', [join(ROOT, 'bin/quickstart.mjs')], { cwd: folder });
-  await cluster.says('Ctrl-C stops all nodes');
+  await cluster.waitForOutput('Ctrl-C stops all nodes');
   return async () => {
     cluster.signal('SIGTERM');
     await cluster.ended;
@@ -171,14 +171,14 @@ describe('the quickstart', () => {
       process.exit();`;
     const client = new Child('the example', ['--input-type=module', '--eval', example + rest], { cwd: folder });
     try {
-      await client.says('and waiting');
+      await client.waitForOutput('and waiting');
       const [, port] = /connected to (\d+)/.exec(client.stdout) ?? [];
       const { nodes } = await fetchClusterReport(defaultNode(1).clientListen, MAX_WAIT_MS, clientDialer({}));
       const master = nodes.find(({ redisAddress }) => redisAddress === `127.0.0.1:${port}`);
       process.kill(master?.pid ?? expect.fail(`no node has port ${port}`), 'SIGKILL');
-      await cluster.says(`${master?.nodeId} was killed by SIGKILL`);
+      await cluster.waitForOutput(`${master?.nodeId} was killed by SIGKILL`);
       client.signal('SIGUSR2');
-      await client.says('read {"user":7}');
+      await client.waitForOutput('read {"user":7}');
     } finally {
       await client.kill();
     }

@@ -63,12 +63,14 @@ export async function fuzz(target: Target, seed: number, runs: number): Promise<
 function someInput({ specimens, words = [], reseal }: Target): fc.Arbitrary<Uint8Array> {
   const encoder = new TextEncoder();
   const mutations = fc.array(someMutation(words.map((word) => encoder.encode(word))), { maxLength: 5, size: 'small' });
-  const spoilt = fc.tuple(specimens, mutations, specimens, fc.boolean()).map(([specimen, changes, other, sealed]) => {
-    const input = mutate(specimen, changes, other);
-    if (sealed) reseal?.(input);
-    return input;
-  });
-  return fc.oneof({ weight: 12, arbitrary: spoilt }, { weight: 1, arbitrary: fc.uint8Array({ maxLength: 200 }) });
+  const corrupted = fc
+    .tuple(specimens, mutations, specimens, fc.boolean())
+    .map(([specimen, changes, other, sealed]) => {
+      const input = mutate(specimen, changes, other);
+      if (sealed) reseal?.(input);
+      return input;
+    });
+  return fc.oneof({ weight: 12, arbitrary: corrupted }, { weight: 1, arbitrary: fc.uint8Array({ maxLength: 200 }) });
 }
 
 async function tryInput(target: Target, input: Uint8Array, tally: Tally): Promise<void> {

@@ -36,7 +36,7 @@ const nodeIdentity = (raftId: number): NodeIdentity => ({
 
 /** Records what it receives. Its disk refuses snapshots. */
 class Peer implements PeerHandler {
-  readonly heard: PeerMessage[] = [];
+  readonly received: PeerMessage[] = [];
   broken = 0;
   private readonly raftId: number;
 
@@ -49,7 +49,7 @@ class Peer implements PeerHandler {
   }
 
   onPeerMessages(messages: readonly PeerMessage[]): void {
-    this.heard.push(...messages);
+    this.received.push(...messages);
   }
 
   onSnapshotStream = (): ReturnType<PeerHandler['onSnapshotStream']> =>
@@ -98,7 +98,7 @@ test('the messages of one iteration arrive even if they are too large for one fr
     return { type: 'append', to: 2, from: 1, term: 1, prevIndex: index, prevTerm: 1, entries: [entry], commit: 0 };
   };
   transport.send([append(1), append(2)]);
-  await waitFor('both have arrived', () => receiver.heard.length === 2 || sender.broken > 0);
+  await waitFor('both have arrived', () => receiver.received.length === 2 || sender.broken > 0);
   expect(sender.broken).toBe(0);
 });
 

@@ -16,13 +16,13 @@ it('reports its progress, and ends with its result', async () => {
   const end = { ...PROGRESS, stripesDone: 10 };
   let finish: (progress: ScrubProgress) => void = () => undefined;
   node.scrubs = () => ({ progress: PROGRESS, done: new Promise((resolve) => (finish = resolve)) });
-  const told: ScrubProgress[] = [];
+  const reported: ScrubProgress[] = [];
   const result = scrubNode(node.address, (progress) => {
-    told.push(progress);
+    reported.push(progress);
     finish(end);
   });
   expect(await result).toEqual(end);
-  expect(told).toEqual([PROGRESS, end]);
+  expect(reported).toEqual([PROGRESS, end]);
 });
 
 it('is refused with the reason', async () => {

@@ -11,7 +11,7 @@ const CODEC = { requestSerialize: asIs, requestDeserialize: asIs, responseSerial
 afterEach(() => vi.useRealTimers());
 
 /** Starts a call that the server has accepted and that the test answers. */
-async function callUnderWay(): Promise<{
+async function callInFlight(): Promise<{
   readonly server: Server;
   readonly client: Client;
   readonly outcome: Promise<string>;
@@ -36,7 +36,7 @@ async function callUnderWay(): Promise<{
 
 test('they are answered within the grace, though both ends want to ping meanwhile', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
-  const { server, client, outcome, answer } = await callUnderWay();
+  const { server, client, outcome, answer } = await callInFlight();
   const closed = closeGrpcServer(server, 60_000);
   await vi.advanceTimersByTimeAsync(2_000);
   answer();
@@ -48,7 +48,7 @@ test('they are answered within the grace, though both ends want to ping meanwhil
 
 test('they are cut off as soon as the grace is over', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
-  const { server, client, outcome } = await callUnderWay();
+  const { server, client, outcome } = await callInFlight();
   const closed = closeGrpcServer(server, 100);
   await vi.advanceTimersByTimeAsync(100);
   expect(await outcome).not.toBe('done');

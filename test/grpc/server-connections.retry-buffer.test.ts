@@ -14,11 +14,11 @@ test('a stream that is never answered keeps nothing of what has left', async () 
     responseSerialize: asIs,
     responseDeserialize: asIs,
   };
-  let heard = 0;
+  let received = 0;
   const all = new Promise<void>((resolve) =>
     server.addService(
       { listen: { ...definition, ...codec } },
-      { listen: (call: NodeJS.ReadableStream) => call.on('data', () => ++heard === 100 && resolve()) },
+      { listen: (call: NodeJS.ReadableStream) => call.on('data', () => ++received === 100 && resolve()) },
     ),
   );
   const client = openChannel(`127.0.0.1:${await bindGrpcServer(server, '127.0.0.1:0', '--listen')}`, 1024);

@@ -102,11 +102,11 @@ describe('a session', () => {
     expect(client.isConnected).toBe(true);
     await waitFor('the topology is told', () => topologies.length > 0);
     await server.close(0);
-    const nobody = new SessionClient(`127.0.0.1:${port}`);
-    await nobody.prepare();
-    expect(nobody.isConnected).toBe(false);
-    expect(await failureOf(nobody.execute(GET, MAX_WAIT_MS, false))).toMatchObject({ code: 'UNREACHABLE' });
-    nobody.close();
+    const unreachable = new SessionClient(`127.0.0.1:${port}`);
+    await unreachable.prepare();
+    expect(unreachable.isConnected).toBe(false);
+    expect(await failureOf(unreachable.execute(GET, MAX_WAIT_MS, false))).toMatchObject({ code: 'UNREACHABLE' });
+    unreachable.close();
   });
 
   test('takes thousands of requests in one iteration', async () => {

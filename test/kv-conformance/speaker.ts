@@ -5,7 +5,7 @@ import { asLibrary, asRedis, type Effort, type KvContext } from './context.js';
 import type { KvClient } from './kv-client.js';
 import type { NodeAddresses, Protocol } from './protocols.js';
 
-export class Speaker {
+export class ProtocolClients {
   readonly name: string;
   private readonly protocol: Protocol;
   private nodes: readonly NodeAddresses[] = [];

@@ -11,7 +11,7 @@ import { lifetimes } from './lifetimes.js';
 import { manyKeys } from './many-keys.js';
 import { numbersAndAppends } from './numbers-and-appends.js';
 import { PROTOCOLS, type Protocol } from './protocols.js';
-import { Speaker } from './speaker.js';
+import { ProtocolClients } from './speaker.js';
 import { transactions } from './transactions.js';
 import { values } from './values.js';
 import { valuesInTheMaking } from './values-in-the-making.js';
@@ -37,21 +37,21 @@ export function describeKv(
   { losses = 0, protocols = PROTOCOLS, upToLimits = [] }: Conformance = {},
 ): void {
   describe(`Kv on ${name}`, () => {
-    const speakers = protocols.map((protocol) => new Speaker(protocol));
+    const clientsByProtocol = protocols.map((protocol) => new ProtocolClients(protocol));
     let cluster: ClusterUnderTest | undefined;
 
     beforeAll(async () => {
       cluster = await start();
-      for (const nodeIdentity of speakers) nodeIdentity.connect(cluster.nodes);
+      for (const nodeIdentity of clientsByProtocol) nodeIdentity.connect(cluster.nodes);
     });
 
     afterAll(async () => {
-      await Promise.all(speakers.map((nodeIdentity) => nodeIdentity.close()));
+      await Promise.all(clientsByProtocol.map((nodeIdentity) => nodeIdentity.close()));
       await cluster?.stop();
     });
 
     describe('with all nodes up', () => {
-      for (const nodeIdentity of speakers) {
+      for (const nodeIdentity of clientsByProtocol) {
         describe(`over ${nodeIdentity.name}`, () => {
           nodeIdentity.skipWhatIsLeftOut();
           const isUpToLimits = upToLimits.some(({ name }) => name === nodeIdentity.name);
@@ -71,11 +71,11 @@ export function describeKv(
     });
     for (let down = 1; down <= losses; down++) {
       describe(`with ${down} of its nodes down`, () => {
-        const before = new Map(speakers.map((nodeIdentity) => [nodeIdentity, new WhatWasThere()]));
+        const before = new Map(clientsByProtocol.map((nodeIdentity) => [nodeIdentity, new WhatWasThere()]));
         beforeAll(async () => {
           for (const [{ text, bytes }, values] of before) await values.set(text, bytes);
           const left = (await cluster?.loseNode()) ?? [];
-          for (const nodeIdentity of speakers) await nodeIdentity.goOnWith(left);
+          for (const nodeIdentity of clientsByProtocol) await nodeIdentity.goOnWith(left);
         });
         // This runs for all of them first, because the requests flush.
         for (const [nodeIdentity, values] of before) {
@@ -84,7 +84,7 @@ export function describeKv(
             whatWasThere(nodeIdentity.contextOf(LESS), values);
           });
         }
-        for (const nodeIdentity of speakers) {
+        for (const nodeIdentity of clientsByProtocol) {
           describe(`over ${nodeIdentity.name}`, () => {
             nodeIdentity.skipWhatIsLeftOut();
             const context = nodeIdentity.contextOf(LESS);

@@ -93,9 +93,9 @@ test('a scrape adds the metrics of the process, once however many nodes there ar
 test('CPU time counts from the start of the process, not from the first scrape', async () => {
   const { user, system } = process.cpuUsage();
   const { body } = await expose(new MetricsRecorder());
-  const told = Number(/^process_cpu_seconds_total (\S+)$/m.exec(body)?.[1]);
+  const reported = Number(/^process_cpu_seconds_total (\S+)$/m.exec(body)?.[1]);
   // Some time passes while the two start counting.
-  expect(told).toBeGreaterThan((0.5 * (user + system)) / 1e6);
+  expect(reported).toBeGreaterThan((0.5 * (user + system)) / 1e6);
 });
 
 test('the numbers of the node are there when the package that has those of the process is not', async () => {

@@ -45,10 +45,10 @@ test("a node's earlier faults stay counted while one of its links is disturbed",
   const budget = new Budget(2);
   const down = taken(budget, 'n1');
   const cut = taken(budget, 'n1', 'n2');
-  budget.mended(down, 0);
+  budget.healed(down, 0);
   budget.observe([], LATER_MS);
   expect(budget.suffering, 'the link is still cut').toEqual(['n1', 'n2']);
-  budget.mended(cut, LATER_MS);
+  budget.healed(cut, LATER_MS);
   budget.observe([], 2 * LATER_MS);
   expect(budget.isClear).toBe(true);
 });
@@ -57,7 +57,7 @@ test('a fault is forgotten only when all nodes are in sync a while after its end
   const budget = new Budget(1);
   const pause = taken(budget, 'n1');
   budget.observe([], LATER_MS);
-  budget.mended(pause, LATER_MS);
+  budget.healed(pause, LATER_MS);
   expect(budget.afflicted.size).toBe(0);
   budget.observe([], LATER_MS + 100);
   expect(budget.take(['n2']), 'its removal may be on its way').toBeUndefined();

@@ -12,7 +12,7 @@ export interface Charge {
    */
   readonly nodes: readonly string[];
   /** Undefined while the fault lasts. */
-  mendedAtMs: number | undefined;
+  healedAtMs: number | undefined;
 }
 
 /** A removal that was decided just before a fault ended is applied shortly afterwards. */
@@ -38,15 +38,15 @@ export class Budget {
 
   /** Returns the nodes that an active fault affects. */
   get afflicted(): Set<string> {
-    return new Set([...this.charges].flatMap(({ nodes, mendedAtMs }) => (mendedAtMs === undefined ? nodes : [])));
+    return new Set([...this.charges].flatMap(({ nodes, healedAtMs }) => (healedAtMs === undefined ? nodes : [])));
   }
 
   /**
    * Charges a fault if the budget allows it.
-   * @returns The value to pass to `mended` when the fault ends, or undefined if it would exceed the budget.
+   * @returns The value to pass to `healed` when the fault ends, or undefined if it would exceed the budget.
    */
   take(nodes: readonly string[]): Charge | undefined {
-    const charge: Charge = { nodes, mendedAtMs: undefined };
+    const charge: Charge = { nodes, healedAtMs: undefined };
     if (awayAtMost([...this.charges, charge]) > this.tolerated) return undefined;
     this.charges.add(charge);
     return charge;
@@ -54,13 +54,13 @@ export class Budget {
 
   /** Charges all nodes at once, which no cluster tolerates. It requires `isClear`. */
   takeAll(nodes: readonly string[]): readonly Charge[] {
-    const charges = nodes.map((node): Charge => ({ nodes: [node], mendedAtMs: undefined }));
+    const charges = nodes.map((node): Charge => ({ nodes: [node], healedAtMs: undefined }));
     for (const charge of charges) this.charges.add(charge);
     return charges;
   }
 
-  mended(charge: Charge, nowMs: number): void {
-    charge.mendedAtMs = nowMs;
+  healed(charge: Charge, nowMs: number): void {
+    charge.healedAtMs = nowMs;
   }
 
   /**
@@ -70,9 +70,9 @@ export class Budget {
    */
   observe(away: readonly string[], askedAtMs: number): void {
     const known = this.suffering;
-    for (const node of away) if (!known.includes(node)) this.charges.add({ nodes: [node], mendedAtMs: askedAtMs });
+    for (const node of away) if (!known.includes(node)) this.charges.add({ nodes: [node], healedAtMs: askedAtMs });
     if (away.length > 0) return;
-    const isOver = ({ mendedAtMs }: Charge): boolean => mendedAtMs !== undefined && mendedAtMs + SETTLE_MS <= askedAtMs;
+    const isOver = ({ healedAtMs }: Charge): boolean => healedAtMs !== undefined && healedAtMs + SETTLE_MS <= askedAtMs;
     const last = [...this.charges].filter((charge) => !isOver(charge));
     // Either end of a failed link may be removed, so the earlier faults of both nodes count for as long as it lasts.
     const stillConcerned = new Set(last.flatMap(({ nodes }) => nodes));

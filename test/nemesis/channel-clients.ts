@@ -5,7 +5,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { Redis } from 'ioredis';
-import type { Heard, Published, Subscription } from './messages.js';
+import type { Received, Published, Subscription } from './messages.js';
 
 const PAUSE_MS = 50;
 const SCRIPT = "redis.call('SET', KEYS[1], ARGV[1]) redis.call('PUBLISH', KEYS[1], ARGV[1])";
@@ -80,11 +80,11 @@ export class ChannelClients {
   }
 
   private async listen(node: string, client: Redis, reader: Redis): Promise<void> {
-    const heard: Heard[] = [];
+    const received: Received[] = [];
     let isReading = false;
     client.on('pmessage', (_, publisher, text) => {
-      const one: Heard = { publisher, number: Number(text) };
-      heard.push(one);
+      const one: Received = { publisher, number: Number(text) };
+      received.push(one);
       if (isReading) return;
       isReading = true;
       void answerOf(reader.get(publisher)).then((value) => {
@@ -93,7 +93,7 @@ export class ChannelClients {
       });
     });
     if ((await answerOf(client.psubscribe(`${this.prefix}*`))) === undefined) return;
-    const subscription = { node, fromMs: performance.now(), untilMs: 0, heard };
+    const subscription = { node, fromMs: performance.now(), untilMs: 0, received };
     this.subscriptions.push(subscription);
     for (let askedAtMs = 0; (await answerOf(client.ping())) !== undefined; askedAtMs = performance.now()) {
       subscription.untilMs = askedAtMs;

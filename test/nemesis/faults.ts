@@ -38,7 +38,7 @@ export const FAULT_NAMES: Readonly<Record<FaultKind, string>> = {
 export type Fault =
   | { readonly kind: 'kill' | 'stop' | 'pause'; readonly node: string; readonly ms: number }
   | { readonly kind: 'isolate'; readonly node: string; readonly ms: number }
-  | { readonly kind: 'isolate-one-way'; readonly node: string; readonly ms: number; readonly hears: boolean }
+  | { readonly kind: 'isolate-one-way'; readonly node: string; readonly ms: number; readonly receives: boolean }
   | { readonly kind: 'rolling-restart' }
   | { readonly kind: 'crash-all'; readonly ms: number }
   /** One way: what the first sends does not reach the second. */
@@ -112,7 +112,7 @@ export function drawFault(prng: Prng, kinds: readonly FaultKind[], { nodes, suff
     case 'isolate':
       return { kind, node: first, ms: drawCutMs(prng) };
     case 'isolate-one-way':
-      return { kind, node: first, ms: drawCutMs(prng), hears: prng.chance(1, 2) };
+      return { kind, node: first, ms: drawCutMs(prng), receives: prng.chance(1, 2) };
     case 'cut':
     case 'cut-one-way':
       return { kind, link, ms: drawCutMs(prng) };
@@ -141,7 +141,7 @@ export function describeFault(fault: Fault): string {
   const length = 'ms' in fault ? ` for ${fault.ms} ms` : '';
   switch (fault.kind) {
     case 'isolate-one-way':
-      return `${fault.kind}${whom}${length}, it ${fault.hears ? 'hears and is not heard' : 'is heard and does not hear'}`;
+      return `${fault.kind}${whom}${length}, it ${fault.receives ? 'hears and is not heard' : 'is heard and does not hear'}`;
     case 'slow':
       return `${fault.kind}${whom}${length}, ${fault.latencyMs} ms and ${fault.bytesPerMs} kB/s`;
     case 'lossy':

@@ -30,7 +30,7 @@ export function directionsOf(fault: LinkFault, nodes: readonly string[]): readon
       const out = others.map((other): Link => [fault.node, other]);
       const into = others.map((other): Link => [other, fault.node]);
       if (fault.kind === 'isolate') return [...out, ...into];
-      return fault.hears ? out : into;
+      return fault.receives ? out : into;
     }
     default:
       return assertNever(fault, 'fault of a link');

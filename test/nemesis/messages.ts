@@ -18,7 +18,7 @@ export interface Published {
   isWritten?: boolean;
 }
 
-export interface Heard {
+export interface Received {
   readonly publisher: string;
   readonly number: number;
   /** The value that the subscriber then read from the publisher's key, if any. */
@@ -31,7 +31,7 @@ export interface Subscription {
   readonly fromMs: number;
   /** The time of its last answered PING. Every message that its node had received before has arrived. */
   untilMs: number;
-  readonly heard: Heard[];
+  readonly received: Received[];
 }
 
 /** An interval in which messages may be lost between two nodes, or between one node and all others. */
@@ -48,7 +48,7 @@ export interface MessageHistory {
 }
 
 export interface MessageCounts {
-  readonly heard: number;
+  readonly received: number;
   /** The number of those that had to arrive. */
   readonly owed: number;
 }
@@ -56,30 +56,30 @@ export interface MessageCounts {
 /** The time after a fault until the links have reconnected. */
 const AFTERMATH_MS = 5_000;
 
-const nameOf = ({ publisher, number }: Heard): string => `message ${number} of ${publisher}`;
+const nameOf = ({ publisher, number }: Received): string => `message ${number} of ${publisher}`;
 
 /** Returns a description of the first broken rule, or else the counts of what was checked. */
 export function judgeMessages({ published, subscriptions, disturbances }: MessageHistory): string | MessageCounts {
   const byName = new Map(published.map((message) => [nameOf(message), message]));
   const owedTo = new Map<Published, number>();
-  const counts = { heard: 0, owed: 0 };
+  const counts = { received: 0, owed: 0 };
   for (const subscription of subscriptions) {
     const where = `at ${subscription.node}`;
     const last = new Map<string, number>();
-    for (const heard of subscription.heard) {
-      const { publisher, number, read = Infinity } = heard;
-      const message = byName.get(nameOf(heard));
-      if (message === undefined) return `${nameOf(heard)} was heard ${where}, and never published`;
-      if (number <= (last.get(publisher) ?? -1)) return `${nameOf(heard)} was heard ${where} twice, or too late`;
-      if (message.isWritten === true && read < number) return `${nameOf(heard)} came ${where} before its write`;
+    for (const received of subscription.received) {
+      const { publisher, number, read = Infinity } = received;
+      const message = byName.get(nameOf(received));
+      if (message === undefined) return `${nameOf(received)} was heard ${where}, and never published`;
+      if (number <= (last.get(publisher) ?? -1)) return `${nameOf(received)} was heard ${where} twice, or too late`;
+      if (message.isWritten === true && read < number) return `${nameOf(received)} came ${where} before its write`;
       last.set(publisher, number);
     }
-    const names = new Set(subscription.heard.map(nameOf));
+    const names = new Set(subscription.received.map(nameOf));
     const owed = published.filter((message) => isOwed(message, subscription, disturbances));
     const missed = owed.find((message) => !names.has(nameOf(message)));
     if (missed !== undefined) return `${nameOf(missed)}, of ${missed.node}, was missed ${where}`;
     for (const message of owed) owedTo.set(message, (owedTo.get(message) ?? 0) + 1);
-    counts.heard += names.size;
+    counts.received += names.size;
     counts.owed += owed.length;
   }
   for (const [message, count] of owedTo) {

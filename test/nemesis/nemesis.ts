@@ -20,7 +20,7 @@ const DCACHE = fileURLToPath(new URL('../../bin/dcache', import.meta.url));
 const WATCH_MS = 500;
 /** A report costs every node a few connections. */
 const CHECK_INTERVAL_MS = 1_000;
-const LOOK_WHILE_CLEAR_MS = 3_000;
+const POLL_WHILE_CLEAR_MS = 3_000;
 /** How long a fault waits for others to end, before the next one is drawn. */
 const MAX_WAIT_MS = 4_000;
 /** How much a round may be extended for its first fault, except at the end of a run. */
@@ -34,10 +34,10 @@ export interface NemesisDeps {
   /** The number of nodes that may be down at once. */
   readonly tolerated: number;
   readonly logFolder: string;
-  readonly tell: (line: string) => void;
+  readonly logLine: (line: string) => void;
 }
 
-export interface Strikes {
+export interface FaultPlan {
   readonly seed: number;
   /** At least one. */
   readonly kinds: readonly FaultKind[];
@@ -59,7 +59,7 @@ export class Nemesis {
   private readonly busy = new Set<string>();
   /** The nodes that were stopped on purpose. */
   private readonly down = new Set<string>();
-  private underWay = 0;
+  private inFlight = 0;
   private struck = 0;
   private watching = false;
   private lookedAtMs = 0;
@@ -74,7 +74,7 @@ export class Nemesis {
    * Injects faults until the time is up, and then heals them all. Rejects with a Finding if a node has exited by
    * itself.
    */
-  async strike({ seed, kinds, maxGapMs, untilMs }: Strikes): Promise<void> {
+  async inject({ seed, kinds, maxGapMs, untilMs }: FaultPlan): Promise<void> {
     const failures: unknown[] = [];
     const done: Promise<void>[] = [];
     const prng = new Prng(seed);
@@ -88,12 +88,12 @@ export class Nemesis {
         untilMs + (done.length === 0 && untilMs - beganMs >= MAX_WAIT_MS ? FIRST_FAULT_MS : 0);
       while (performance.now() < endMs() && failures.length === 0) {
         // All parameters are drawn even if the fault is skipped, so that later draws stay deterministic.
-        const ofStrike = prng.fork();
-        await pause(ofStrike.below(maxGapMs));
-        const fault = drawFault(ofStrike, kinds, { nodes: this.nodes, suffering: this.budget.suffering });
+        const ofFault = prng.fork();
+        await pause(ofFault.below(maxGapMs));
+        const fault = drawFault(ofFault, kinds, { nodes: this.nodes, suffering: this.budget.suffering });
         const charges = await this.afford(fault, Math.min(endMs(), performance.now() + MAX_WAIT_MS));
         if (charges === undefined) continue;
-        done.push(this.execute(fault, charges, ofStrike).catch((error: unknown) => void failures.push(error)));
+        done.push(this.execute(fault, charges, ofFault).catch((error: unknown) => void failures.push(error)));
       }
       await Promise.all(done);
     } finally {
@@ -126,7 +126,7 @@ export class Nemesis {
     if (this.claimsOf(fault).some((claim) => this.busy.has(claim))) return undefined;
     if (fault.kind === 'reset') return [];
     if (fault.kind === 'crash-all') {
-      if (!budget.isClear || this.underWay > 0) return undefined;
+      if (!budget.isClear || this.inFlight > 0) return undefined;
       return budget.takeAll(nodes);
     }
     if (fault.kind === 'rolling-restart' && !budget.isClear) return undefined;
@@ -156,25 +156,25 @@ export class Nemesis {
   private async execute(fault: Fault, charges: readonly Charge[], prng: Prng): Promise<void> {
     const claims = this.claimsOf(fault);
     for (const claim of claims) this.busy.add(claim);
-    this.underWay++;
+    this.inFlight++;
     this.struck++;
     this.counts.set(fault.kind, (this.counts.get(fault.kind) ?? 0) + 1);
-    this.deps.tell(describeFault(fault));
+    this.deps.logLine(describeFault(fault));
     const nodes = 'link' in fault ? fault.link : 'node' in fault ? [fault.node] : [];
     const disturbance = { nodes, fromMs: performance.now(), untilMs: Infinity };
     if (nodes.length > 0 && fault.kind !== 'kill' && fault.kind !== 'stop') this.disturbances.push(disturbance);
     try {
-      await this.doAndMend(fault, prng);
+      await this.injectAndHeal(fault, prng);
     } finally {
       disturbance.untilMs = performance.now();
-      this.underWay--;
+      this.inFlight--;
       for (const claim of claims) this.busy.delete(claim);
-      for (const charge of charges) this.budget.mended(charge, performance.now());
+      for (const charge of charges) this.budget.healed(charge, performance.now());
     }
-    if (fault.kind !== 'reset') this.deps.tell(`${describeFault(fault)}: over`);
+    if (fault.kind !== 'reset') this.deps.logLine(`${describeFault(fault)}: over`);
   }
 
-  private async doAndMend(fault: Fault, prng: Prng): Promise<void> {
+  private async injectAndHeal(fault: Fault, prng: Prng): Promise<void> {
     const { cluster } = this.deps;
     switch (fault.kind) {
       case 'kill':
@@ -228,10 +228,10 @@ export class Nemesis {
     const node = this.deps.cluster.processOf(nodeId);
     node.signal('SIGTERM');
     let timer: NodeJS.Timeout | undefined;
-    const patience = new Promise<undefined>((resolve) => {
+    const timeout = new Promise<undefined>((resolve) => {
       timer = setTimeout(() => resolve(undefined), STOP_BOUND_MS);
     });
-    const how = await Promise.race([node.ended, patience]);
+    const how = await Promise.race([node.ended, timeout]);
     clearTimeout(timer);
     if (how === undefined)
       throw new Finding('stuck', `${nodeId} has not stopped ${STOP_BOUND_MS / 1000} s after SIGTERM:\n${node.tail()}`);
@@ -250,7 +250,7 @@ export class Nemesis {
     const how = await restart.ended;
     if (restart.exitCode === 0) return;
     // A refusal that results from another fault is expected.
-    if (this.struck > struck) return this.deps.tell(`rolling-restart ${how}: ${restart.tail()}`);
+    if (this.struck > struck) return this.deps.logLine(`rolling-restart ${how}: ${restart.tail()}`);
     throw new Finding('stuck', `\`dcache cluster restart\` ${how}, with no other fault under way:\n${restart.tail()}`);
   }
 
@@ -260,13 +260,13 @@ export class Nemesis {
     try {
       await this.checkNodes();
       const sinceMs = performance.now() - this.lookedAtMs;
-      if (sinceMs > (this.budget.isClear ? LOOK_WHILE_CLEAR_MS : CHECK_INTERVAL_MS)) await this.look();
+      if (sinceMs > (this.budget.isClear ? POLL_WHILE_CLEAR_MS : CHECK_INTERVAL_MS)) await this.check();
     } finally {
       this.watching = false;
     }
   }
 
-  private async look(): Promise<void> {
+  private async check(): Promise<void> {
     const askedAtMs = performance.now();
     this.lookedAtMs = askedAtMs;
     const report = await this.deps.cluster.report(this.budget.afflicted);

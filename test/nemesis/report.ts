@@ -29,7 +29,7 @@ export function describeReport(report: RunReport): string {
     `  ${sum((r) => r.undecidedKeys)} keys were too tangled for the checker`,
     `  ${keptReads} reads of values whose history was over, ${keptValues} of them at the end`,
     `  ${sum((r) => r.transactions)} transactions checked for strict serializability`,
-    `  ${sum((r) => r.messages.heard)} messages heard, ${sum((r) => r.messages.owed)} of which were not to be missed`,
+    `  ${sum((r) => r.messages.received)} messages heard, ${sum((r) => r.messages.owed)} of which were not to be missed`,
     `  whole again ${seconds1(max((r) => r.wholeAfterMs))} s after the last fault at the latest`,
     `  somebody was answered at least every ${seconds1(max((r) => r.longestStallMs))} s`,
     ...FAULT_KINDS.map((kind) => `  ${FAULT_NAMES[kind].padEnd(34)}${String(faults.get(kind) ?? 0).padStart(8)}`),

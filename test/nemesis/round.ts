@@ -51,7 +51,7 @@ export interface RoundDeps {
   readonly kept: KeptValues;
   /** The time within which the cluster must be fully redundant after the last fault. */
   readonly wholeBoundMs: number;
-  readonly tell: (line: string) => void;
+  readonly logLine: (line: string) => void;
 }
 
 export interface RoundReport {
@@ -91,7 +91,7 @@ export function drawRound(
 
 /** Rejects with a Finding, or an error of this program. */
 export async function playRound(plan: RoundPlan, deps: RoundDeps): Promise<RoundReport> {
-  const { cluster, protocol, kept, tell } = deps;
+  const { cluster, protocol, kept, logLine } = deps;
   const file = openSync(plan.historyFile, 'w');
   writeSync(file, `${historyHeader(kvCodec.model)}\n`);
   const recorder = new HistoryRecorder<KvInput, KvResult>((event) => void writeSync(file, `${historyLine(event)}\n`));
@@ -113,7 +113,7 @@ export async function playRound(plan: RoundPlan, deps: RoundDeps): Promise<Round
     const prng = new Prng(plan.seed);
     const parameters = drawWorkload(prng);
     const workload = new Workload(parameters, { ...access, clients, recorder, prng, prefix: `r${plan.number}` });
-    const striking = strikeWhileAnswered(plan, deps, workload);
+    const striking = injectWhileServing(plan, deps, workload);
     const outcome = await striking.then(
       () => undefined,
       (error: unknown) => ({ error }),
@@ -122,9 +122,9 @@ export async function playRound(plan: RoundPlan, deps: RoundDeps): Promise<Round
     await channels.stop();
     await transactions.stop();
     if (outcome !== undefined) throw outcome.error;
-    const mendedAtMs = performance.now();
+    const healedAtMs = performance.now();
     await untilWhole(deps);
-    const wholeAfterMs = performance.now() - mendedAtMs;
+    const wholeAfterMs = performance.now() - healedAtMs;
     if (!ended) throw new Finding('stuck', 'requests of the client library have not ended long after their timeouts');
     const keys = new Set(recorder.operations().map(({ key }) => key));
     await inLanes([...keys], (key) => read(key, reader, recorder));
@@ -136,7 +136,7 @@ export async function playRound(plan: RoundPlan, deps: RoundDeps): Promise<Round
     if (losses.length > 0) throw new Finding('violation', `a client was told of a loss: ${losses[0]}`);
     keepWhatIsSettled(operations, kept);
     await kept.forgetOldest(reader);
-    tell(`round ${plan.number} judged`);
+    logLine(`round ${plan.number} judged`);
     const count = (type: string): number => operations.filter((operation) => operation.outcome.type === type).length;
     return {
       done: count('done'),
@@ -174,7 +174,7 @@ function judgeChannels(
 }
 
 /** Rejects with a Finding if no request is answered for too long. */
-async function strikeWhileAnswered(plan: RoundPlan, { nemesis }: RoundDeps, workload: Workload): Promise<void> {
+async function injectWhileServing(plan: RoundPlan, { nemesis }: RoundDeps, workload: Workload): Promise<void> {
   const untilMs = performance.now() + plan.faultMs;
   let timer: NodeJS.Timeout | undefined;
   const stalled = new Promise<never>((_, reject) => {
@@ -185,7 +185,7 @@ async function strikeWhileAnswered(plan: RoundPlan, { nemesis }: RoundDeps, work
     }, 1_000);
   });
   try {
-    await Promise.race([nemesis.strike({ ...plan, untilMs }), stalled]);
+    await Promise.race([nemesis.inject({ ...plan, untilMs }), stalled]);
     await Promise.race([workload.untilDone(MIN_DONE), stalled]);
   } finally {
     clearInterval(timer);

@@ -28,18 +28,18 @@ export async function runNemesis(args: RunArguments, folder: string, out: (line:
   const faultLog = join(folder, 'faults.log');
   writeFileSync(faultLog, '');
   const startedAtMs = performance.now();
-  const tell = (line: string): void => {
+  const logLine = (line: string): void => {
     const timed = `${((performance.now() - startedAtMs) / 1000).toFixed(3).padStart(10)}  ${line}`;
     appendFileSync(faultLog, `${timed}\n`);
     if (trace) out(timed);
   };
-  const run = new Run(args, folder, tell, out);
+  const run = new Run(args, folder, logLine, out);
   let verdict: Verdict = { type: 'passed' };
   try {
     await run.play();
   } catch (error) {
     verdict = verdictOf(error);
-    tell(`${verdict.type}`);
+    logLine(`${verdict.type}`);
   }
   await run.cluster?.stop();
   return {
@@ -64,18 +64,18 @@ class Run {
   historyFile = '';
   private readonly args: RunArguments;
   private readonly folder: string;
-  private readonly tell: (line: string) => void;
+  private readonly logLine: (line: string) => void;
   private readonly out: (line: string) => void;
 
-  constructor(args: RunArguments, folder: string, tell: (line: string) => void, out: (line: string) => void) {
+  constructor(args: RunArguments, folder: string, logLine: (line: string) => void, out: (line: string) => void) {
     this.args = args;
     this.folder = folder;
-    this.tell = tell;
+    this.logLine = logLine;
     this.out = out;
   }
 
   async play(): Promise<void> {
-    const { args, folder, kept, tell } = this;
+    const { args, folder, kept, logLine } = this;
     const { shape, protocol, hasChannels = false, seed, firstRound, kinds, lengthMs, wholeBoundMs } = args;
     const network = args.network === 'proxies' ? new LinkProxies() : new NamespaceNetwork(folder);
     const cluster = await SpawnedCluster.start(shape, {
@@ -86,15 +86,15 @@ class Run {
       logLevel: 'info',
     });
     this.cluster = cluster;
-    const nemesis = new Nemesis({ cluster, tolerated: toleratedFailures(shape), logFolder: folder, tell });
+    const nemesis = new Nemesis({ cluster, tolerated: toleratedFailures(shape), logFolder: folder, logLine });
     this.nemesis = nemesis;
     await asking(cluster, (client) => kept.fill(client, FILLING.entries, FILLING.bytes));
     const untilMs = performance.now() + lengthMs;
     for (let number = firstRound; performance.now() < untilMs; number++) {
       this.historyFile = join(folder, `history-${number}.jsonl`);
       const plan = drawRound(seed, number, kinds, untilMs - performance.now(), this.historyFile);
-      tell(`round ${number}: ${Math.round(plan.faultMs)} ms of ${plan.kinds.join(', ')}`);
-      const report = await playRound(plan, { cluster, protocol, hasChannels, nemesis, kept, wholeBoundMs, tell });
+      logLine(`round ${number}: ${Math.round(plan.faultMs)} ms of ${plan.kinds.join(', ')}`);
+      const report = await playRound(plan, { cluster, protocol, hasChannels, nemesis, kept, wholeBoundMs, logLine });
       this.rounds.push(report);
       this.out(describeRound(number, report));
     }

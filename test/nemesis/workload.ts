@@ -104,11 +104,11 @@ export class Workload {
   async stop(): Promise<boolean> {
     this.stopped = true;
     let timer: NodeJS.Timeout | undefined;
-    const patience = new Promise<false>((resolve) => {
+    const timeout = new Promise<false>((resolve) => {
       timer = setTimeout(() => resolve(false), MAX_WAIT_MS);
     });
     const all = Promise.all(this.lanes).then(() => true);
-    const ended = await Promise.race([all, patience]);
+    const ended = await Promise.race([all, timeout]);
     clearTimeout(timer);
     return ended;
   }

@@ -15,9 +15,12 @@ test.each([
   expect(resolveDataDir(path, '/home/ann')).toBe(folder);
 });
 
-test.each(['~bob/data', '$DATA/n1', '/srv/${NODE}'])('%s is refused, because it would create a misleading directory', (path) => {
-  expect(() => resolveDataDir(path, '/home/ann')).toThrow('only a leading ~ or $HOME is expanded');
-});
+test.each(['~bob/data', '$DATA/n1', '/srv/${NODE}'])(
+  '%s is refused, because it would create a misleading directory',
+  (path) => {
+    expect(() => resolveDataDir(path, '/home/ann')).toThrow('only a leading ~ or $HOME is expanded');
+  },
+);
 
 test('data that an earlier release has put into a folder called ~ are found there', () => {
   const folder = mkdtempSync(join(tmpdir(), 'dcache-home-'));

@@ -6,7 +6,7 @@ import { NULL_LOGGER } from '../../src/base/log.js';
 import { Persistence } from '../../src/node/persistence.js';
 import type { GroupImage } from '../../src/replication/group-image.js';
 import { lackOfDisk } from '../../src/reports/status/sentences.js';
-import { life } from '../cluster/some-maps.js';
+import { incarnationOf } from '../cluster/some-maps.js';
 import { until } from '../support/until.js';
 import { someImage } from '../replication/some-images.js';
 import { SegmentCandidates } from '../../src/replication/reusable-segments.js';
@@ -21,7 +21,7 @@ beforeEach(() => {
 });
 
 function under(maxBytes: number, isClusterServing = false): Persistence {
-  const node = { self: life(1, 3), dataFolder, maxBytes, logger: NULL_LOGGER };
+  const node = { self: incarnationOf(1, 3), dataFolder, maxBytes, logger: NULL_LOGGER };
   const unused = {
     isClusterServing: () => isClusterServing,
     settleMs: 0,
@@ -47,7 +47,10 @@ test('values that do not fit under the cap keep the node from starting, and stay
   const next = under(Infinity);
   await next.read();
   expect(next.restoredImages.incarnations.map(({ incarnation }) => incarnation)).toEqual(IMAGE.incarnations);
-  expect(next.restoredImages.passOn()[0]?.incarnations).toEqual([...IMAGE.incarnations, life(1, 3).incarnation]);
+  expect(next.restoredImages.passOn()[0]?.incarnations).toEqual([
+    ...IMAGE.incarnations,
+    incarnationOf(1, 3).incarnation,
+  ]);
 });
 
 test('files that would only spare a transfer are dropped, once this process owns the directory', async () => {

@@ -51,7 +51,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     const server = new Child(program, args, { cwd: cluster.folder, program });
     const client = new Redis({ path, lazyConnect: true });
     try {
-      await server.says('DB loaded from disk');
+      await server.waitForOutput('DB loaded from disk');
       return await read(client);
     } finally {
       client.disconnect();

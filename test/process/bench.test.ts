@@ -115,7 +115,7 @@ scene('a benchmark on a running cluster leaves its other keys alone and removes 
 scene('Ctrl-C ends a benchmark, the cluster that it started and its data', async (scene) => {
   const args = ['bench', 'run', '--spawn', 'raft', '--nodes', '1', '--keys', '100', '--duration', '10m'];
   const child = scene.spawn('bench', args, inside(scene));
-  await child.says('measuring');
+  await child.waitForOutput('measuring');
   const nodes = readdirSync('/proc').filter(
     (pid) => /^\d+$/.test(pid) && commandOf(pid).includes(join(scene.folder, 'dcache-bench')),
   );

@@ -103,9 +103,9 @@ async function expectExpiryAt(scene: Scene, id: string, keys: readonly string[],
   const redis = redisOf(scene, id);
   for (const key of keys) {
     expect([key, await redis('PEXPIRETIME', key)]).toEqual([key, `:${atMs}`]);
-    const mostMs = atMs - Date.now();
+    const maxMs = atMs - Date.now();
     const ttlMs = Number((await redis('PTTL', key)).slice(1));
-    expect(ttlMs).toBeLessThanOrEqual(mostMs + CLOCK_TOLERANCE_MS);
+    expect(ttlMs).toBeLessThanOrEqual(maxMs + CLOCK_TOLERANCE_MS);
     expect(ttlMs).toBeGreaterThanOrEqual(atMs - Date.now() - CLOCK_TOLERANCE_MS);
   }
   expect(await redis('EXISTS', '{lock}expired')).toBe(':0');

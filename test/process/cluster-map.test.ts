@@ -17,9 +17,9 @@ eccScene('cluster map shows groups, positions, epochs and primaries, for people 
   }
   // On a busy machine it may change between two polls.
   const json = await scene.until('programs are told the same as the library', async () => {
-    const told = JSON.parse((await scene.cli(['cluster', 'map', '--json'])).stdout) as MapJson;
+    const reported = JSON.parse((await scene.cli(['cluster', 'map', '--json'])).stdout) as MapJson;
     const groups = (await untilRedundant(scene)).map?.groups ?? [];
-    return groups.every(({ epoch }, i) => told.groups[i]?.epoch === epoch) && told;
+    return groups.every(({ epoch }, i) => reported.groups[i]?.epoch === epoch) && reported;
   });
   expect(json).toMatchObject({ mode: 'ecc', k: 3, m: 2, groups: { length: 20 } });
   for (const { epoch } of json.groups) expect(epoch).toBeGreaterThanOrEqual(1);

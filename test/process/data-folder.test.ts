@@ -23,24 +23,24 @@ scene('a node whose snapshot is damaged does not serve it, and says how to go on
   await scene.startAll(OFTEN);
   await load(scene.client(), 0, 300);
   const leader = await scene.leader();
-  const hurt = leader === 'n1' ? 'n2' : 'n1';
-  await scene.node(hurt).kill();
+  const victim = leader === 'n1' ? 'n2' : 'n1';
+  await scene.node(victim).kill();
   // A node that was killed while it switched to a newer one has two.
-  for (const name of snapshotsOf(scene, hurt)) {
-    truncateSync(join(scene.folder, `data-${hurt}`, 'snapshots', name), 100);
+  for (const name of snapshotsOf(scene, victim)) {
+    truncateSync(join(scene.folder, `data-${victim}`, 'snapshots', name), 100);
   }
 
-  const child = scene.spawn(hurt, scene.startCommand(hurt, OFTEN));
+  const child = scene.spawn(victim, scene.startCommand(victim, OFTEN));
   const { exitCode } = await child.ended;
   expect(exitCode).toBe(6);
   expect(child.stderr).toContain('remove its data directory');
   expect(child.stderr).not.toMatch(/^\s+at /m);
 
-  rmSync(join(scene.folder, `data-${hurt}`), { recursive: true });
-  await scene.start(hurt, OFTEN);
+  rmSync(join(scene.folder, `data-${victim}`), { recursive: true });
+  await scene.start(victim, OFTEN);
   await scene.untilServing();
   await scene.untilEqual();
-  await expectAll(scene.client(hurt), 300);
+  await expectAll(scene.client(victim), 300);
 });
 
 scene('an older copy of a data directory is refused, and the node joins without it', async (scene) => {
@@ -114,7 +114,7 @@ scene('a node with the data of another cluster is not listened to, and both clus
   expect(ours).not.toBe(theirs);
 
   const stranger = await scene.start('n3');
-  await stranger.says(
+  await stranger.waitForOutput(
     `n1 belongs to cluster ${ours}, n3 to cluster ${theirs}: give one of them another data directory or other --peers`,
   );
 });
@@ -123,7 +123,7 @@ scene('a node id that is in use is refused, and the node does not take part', as
   await scene.startAll();
   await scene.plan('spare');
   const twin = scene.spawn('second n1', scene.startCommand('spare', { id: 'n1' }));
-  await twin.says('n1 is up; stop it first, or start this one with another --id');
+  await twin.waitForOutput('n1 is up; stop it first, or start this one with another --id');
   const report = await scene.status('n2');
   expect(report?.nodes.map((node) => node.clientAddress)).not.toContain(scene.planOf('spare').client);
   expect(report?.nodes).toHaveLength(3);

@@ -22,8 +22,8 @@ describe.sequential('the default layout', () => {
     await playScene(async (scene) => {
       useDefaultLayout(scene, 3);
       const first = scene.spawn('first', ['node', 'start', '--mode', 'raft']);
-      await first.says('n1 listens on 127.0.0.1:7101, data in .dcache/raft/n1');
-      await first.says('1 of 3 nodes up, 2 needed: run this in another terminal, or `');
+      await first.waitForOutput('n1 listens on 127.0.0.1:7101, data in .dcache/raft/n1');
+      await first.waitForOutput('1 of 3 nodes up, 2 needed: run this in another terminal, or `');
 
       const endpoints = ['--endpoints', '127.0.0.1:7101,127.0.0.1:7102', '--timeout', `${LONG_TIMEOUT_MS}ms`];
       const refused = await beforeTimeout(
@@ -38,7 +38,7 @@ describe.sequential('the default layout', () => {
 
       // Both start at once, and binding the ports decides which gets which slot.
       const others = ['second', 'third'].map((name) => scene.spawn(name, ['node', 'start', '--mode', 'raft']));
-      await Promise.all(others.map((node) => node.says('listens on')));
+      await Promise.all(others.map((node) => node.waitForOutput('listens on')));
       const places = others.map((node) => /n\d listens on \S+/.exec(node.output)?.[0]).sort();
       expect(places).toEqual(['n2 listens on 127.0.0.1:7102,', 'n3 listens on 127.0.0.1:7103,']);
       await scene.untilServing();
@@ -55,7 +55,7 @@ describe.sequential('the default layout', () => {
       useDefaultLayout(scene, 3);
       const start = ['cluster', 'start', '--mode', 'raft', '--nodes', '3'];
       const cluster = scene.spawn('cluster start', start);
-      await cluster.says('The cluster is running.');
+      await cluster.waitForOutput('The cluster is running.');
       expect(cluster.stdout).toContain('3 of 3 nodes up, 1 more node may fail');
       const pids = (await scene.untilServing()).nodes.map((node) => node.pid);
       expect(await scene.cli(['kv', 'set', 'fruit', 'cherry'])).toMatchObject({ exitCode: 0 });
@@ -66,7 +66,7 @@ describe.sequential('the default layout', () => {
       expect(await portsInUse()).toEqual([]);
 
       const again = scene.spawn('cluster start again', start);
-      await again.says('The cluster is running.');
+      await again.waitForOutput('The cluster is running.');
       expect(await scene.cli(['kv', 'get', 'fruit'])).toMatchObject({ exitCode: 0, stdout: 'cherry' });
 
       // On a busy machine the first node may respond too late, and the error then says that its ports are in use.
@@ -91,7 +91,7 @@ describe.sequential('the default layout', () => {
       const cluster = scene.spawn('cluster start', ['cluster', 'start', '--mode', 'raft', '--nodes', '3']);
       await scene.until('a node listens', async () => (await portsInUse()).length > 0);
       cluster.signal('SIGINT');
-      await cluster.says('stopped');
+      await cluster.waitForOutput('stopped');
       expect(await cluster.ended, cluster.tail).toEqual({ exitCode: 0, signal: null });
       expect(await portsInUse()).toEqual([]);
     });
@@ -103,7 +103,7 @@ describe.sequential('the default layout', () => {
       await playScene(async (scene) => {
         useDefaultLayout(scene, 3);
         const cluster = scene.spawn('cluster start', ['cluster', 'start', '--mode', mode, '--nodes', '3']);
-        await cluster.says('The cluster is running.');
+        await cluster.waitForOutput('The cluster is running.');
         const before = (await scene.untilServing()).nodes.map(({ pid }) => pid);
         const load = new Load(scene.client());
         await load.untilWritten(200);
@@ -137,7 +137,7 @@ describe.sequential('the default layout', () => {
       );
       await scene.untilServing();
       const asked = scene.spawn('restart', ['cluster', 'restart', 'n2']);
-      await asked.says('n2: it has no supervisor, so restart it now:');
+      await asked.waitForOutput('n2: it has no supervisor, so restart it now:');
       expect(asked.stdout).toContain(
         `kill ${two?.pid}\n    ${DCACHE} node start --id n2 --mode raft --nodes 3 --data-dir ${join(scene.folder, '.dcache/raft/n2')}\n`,
       );
@@ -166,7 +166,7 @@ describe.sequential('the default layout', () => {
     await playScene(async (scene) => {
       useDefaultLayout(scene, 5);
       const cluster = scene.spawn('cluster start', ['cluster', 'start', '--mode', 'ecc']);
-      await cluster.says('The cluster is running.');
+      await cluster.waitForOutput('The cluster is running.');
       expect(cluster.stdout).toContain('RS(3,2): serving; 2 more nodes may fail');
       expect(cluster.stdout).toContain('acknowledged writes survive a restart.');
       const pids = (await scene.untilServing()).nodes.map((node) => node.pid);
@@ -180,7 +180,7 @@ describe.sequential('the default layout', () => {
 
       const start = (name: string): Child => scene.spawn(name, ['node', 'start', '--mode', 'ecc']);
       const nodes = ['first', 'second', 'third', 'fourth', 'fifth'].map(start);
-      await Promise.all(nodes.map((node) => node.says('listens on')));
+      await Promise.all(nodes.map((node) => node.waitForOutput('listens on')));
       const places = nodes.map((node) => /(n\d) listens on \S+, data in (\S+)/.exec(node.output)?.slice(1).join(' '));
       expect(places.sort()).toEqual([1, 2, 3, 4, 5].map((number) => `n${number} .dcache/ecc/n${number}`));
       await scene.untilServing();
@@ -197,22 +197,22 @@ describe.sequential('the default layout', () => {
       const own = ['--base-port', '8100'];
       const first = scene.spawn('first', ['cluster', 'start', '--mode', 'raft', '--nodes', '1']);
       const second = scene.spawn('second', ['cluster', 'start', '--mode', 'ecc', '--nodes', '3', ...own]);
-      await Promise.all([first, second].map((cluster) => cluster.says('The cluster is running.')));
+      await Promise.all([first, second].map((cluster) => cluster.waitForOutput('The cluster is running.')));
       expect(second.stdout).toContain(`${DCACHE} cluster status --base-port 8100\n`);
       expect(second.stdout).toContain('redis-cli -p 8702 sentinel get-master-addr-by-name mymaster');
       expect(first.stdout).not.toContain('kill -9');
-      const told = async <Told>(...args: string[]): Promise<Told> =>
-        JSON.parse((await scene.cli([...args, ...own, '--json'])).stdout) as Told;
+      const reported = async <Output>(...args: string[]): Promise<Output> =>
+        JSON.parse((await scene.cli([...args, ...own, '--json'])).stdout) as Output;
 
-      const { nodes } = await told<{ nodes: { pid: number }[] }>('cluster', 'status');
+      const { nodes } = await reported<{ nodes: { pid: number }[] }>('cluster', 'status');
       process.kill(nodes[2]?.pid ?? 0, 'SIGKILL');
-      await second.says('n3 was killed by SIGKILL');
+      await second.waitForOutput('n3 was killed by SIGKILL');
       const command = `${DCACHE} node start --id n3 --mode ecc --nodes 3 --k 2 --m 1 --data-dir ${join(scene.folder, '.dcache/8100/ecc/n3')} --base-port 8100`;
       expect(second.stdout).toContain(`in another terminal: ${command}\n`);
       const ways = [['cluster', 'recover', '--explain'], ['top'], ['doctor']];
       for (const way of ways) {
         const name = `${way.join(' ')} says how to start it`;
-        await scene.until(name, async () => JSON.stringify(await told(...way)).includes(command));
+        await scene.until(name, async () => JSON.stringify(await reported(...way)).includes(command));
       }
 
       const elsewhere = mkdtempSync(join(scene.folder, 'elsewhere-'));
@@ -235,8 +235,8 @@ describe.sequential('the default layout', () => {
         const cluster = scene.spawn('cluster start', ['cluster', 'start', '--mode', 'raft', '--nodes', '3']);
         const logs = ['n1', 'n2', 'n3'].map((id) => join(scene.folder, '.dcache/raft', id, 'node.log'));
         // The log file exists shortly before its node does.
-        const underWay = (): boolean => logs.every(existsSync) && childrenOf(cluster.pid) === 3;
-        await scene.until('the nodes are under way', () => Promise.resolve(underWay()));
+        const inFlight = (): boolean => logs.every(existsSync) && childrenOf(cluster.pid) === 3;
+        await scene.until('the nodes are under way', () => Promise.resolve(inFlight()));
         await cluster.kill();
         const haveStopped = (): boolean => logs.every((log) => readFileSync(log, 'utf8').includes('has stopped'));
         await scene.until('all nodes have stopped', () => Promise.resolve(haveStopped()));

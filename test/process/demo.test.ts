@@ -32,7 +32,7 @@ scene('the demo loses two of five nodes, not one value, and leaves nothing', asy
 
 scene('the demo is gone after Ctrl-C, nodes and data', async (scene) => {
   const child = scene.spawn('demo', ['demo', '--values', '100'], inside(scene));
-  await child.says('1. Starting five nodes');
+  await child.waitForOutput('1. Starting five nodes');
   child.signal('SIGINT');
   expect(await child.ended).toEqual({ exitCode: 3, signal: null });
   expect(child.stderr).toContain('interrupted by SIGINT; all started processes were stopped and their data removed');

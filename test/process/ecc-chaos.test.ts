@@ -35,7 +35,7 @@ eccScene('two nodes at a time fail in every way, again and again, and no acknowl
     await load.untilWritten(200);
     for (const id of victims) scene.node(id).signal('SIGCONT');
     await Promise.all(ends);
-    for (const id of victims) await mend(scene, id);
+    for (const id of victims) await heal(scene, id);
     await untilRedundant(scene, witness);
   }
   await contention.settle();
@@ -87,7 +87,7 @@ function fail(scene: Scene, id: string, prng: Prng): Promise<unknown> {
   return node.ended;
 }
 
-async function mend(scene: Scene, id: string): Promise<void> {
+async function heal(scene: Scene, id: string): Promise<void> {
   if (!scene.node(id).running) await scene.start(id);
   await scene.until(`${id} serves`, async () => {
     const report = await scene.status(id);

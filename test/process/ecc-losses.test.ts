@@ -78,7 +78,7 @@ eccScene('a cluster of which every node was killed begins empty, and says that i
 
   const { map } = await untilRedundant(scene);
   expect(new Set(map?.groups.map(({ lossGeneration }) => lossGeneration))).toEqual(new Set([1]));
-  for (const id of scene.founders) await scene.node(id).says('starts empty');
+  for (const id of scene.founders) await scene.node(id).waitForOutput('starts empty');
   const client = scene.client();
   expect(await client.count()).toBe(0);
   await setText(client, 'fruit', 'cherry');

@@ -58,8 +58,8 @@ eccScene(
     // The test does not know the partition of a key, only that one partition is full.
     let tried = 0;
     const answer = await scene.until('the command line is refused as well', async () => {
-      const told = await scene.cli(['kv', 'set', `one more ${tried++}`, VALUE]);
-      return told.exitCode === 0 ? undefined : told;
+      const reported = await scene.cli(['kv', 'set', `one more ${tried++}`, VALUE]);
+      return reported.exitCode === 0 ? undefined : reported;
     });
     expect(answer.exitCode).toBe(3);
     expect(answer.stderr).toContain('--max-memory');

@@ -99,7 +99,7 @@ eccScene(
     expect(await stopCluster(scene)).toEqual([0, 0, 0]);
     expect(scene.founders.filter((id) => existsSync(folderOf(scene, id)))).toEqual([]);
     await startAgain(scene);
-    await scene.node('n1').says('starts empty');
+    await scene.node('n1').waitForOutput('starts empty');
     expect((await scene.cli(['cluster', 'persist'])).stdout).toMatch(/^off:/);
   },
   RS_2_1,
@@ -174,7 +174,7 @@ eccScene(
     await stopCluster(scene);
     for (const id of ['n1', 'n2']) rmSync(folderOf(scene, id), { recursive: true });
     await startAgain(scene);
-    await scene.node('n3').says('value files are set aside');
+    await scene.node('n3').waitForOutput('value files are set aside');
     expect(setAsideAt(scene, 'n3')).toHaveLength(12);
   },
   RS_2_1,
@@ -205,7 +205,7 @@ eccScene(
     await startAgain(scene);
     await expectAll(scene);
     expect((await scene.cli(['cluster', 'status'])).stdout).toContain('may have been rolled back');
-    await scene.node('n3').says('value files are set aside');
+    await scene.node('n3').waitForOutput('value files are set aside');
     expect(setAsideAt(scene, 'n3')).toContain('journal-1');
   },
   RS_2_1,

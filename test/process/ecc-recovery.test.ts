@@ -61,7 +61,7 @@ eccScene('a node that dies while it is refilled is refilled from the start, and 
   for (let i = 0; i < 120; i++) await setAll(scene, client, [[`ballast ${i}`, 'x'.repeat(700_000)]]);
 
   await scene.node('n2').kill();
-  for (let life = 0; life < 2; life++) {
+  for (let generation = 0; generation < 2; generation++) {
     await scene.start('n2');
     await scene.until('n2 learns', async () => {
       const positions = (await scene.status('n1'))?.map?.groups.flatMap((group) => group.positions) ?? [];

@@ -27,11 +27,11 @@ eccScene(
         'off',
       ],
     ]);
-    await raft.says('start all nodes of a cluster with the same --mode');
+    await raft.waitForOutput('start all nodes of a cluster with the same --mode');
     await raft.kill();
 
     const narrow = await scene.start('n3', { k: '3', m: '0' });
-    await narrow.says('start all nodes of a cluster with the same k and m');
+    await narrow.waitForOutput('start all nodes of a cluster with the same k and m');
     expect(narrow.output).toMatch(/n\d runs with RS\(\d,\d\), n\d with RS\(\d,\d\)/);
     await narrow.kill();
 

@@ -14,7 +14,7 @@ async function sentence(scene: Scene): Promise<string> {
 }
 
 /** A busy machine may keep a node from answering in time for one status. */
-function untilItSays(scene: Scene, words: string): Promise<unknown> {
+function untilItReports(scene: Scene, words: string): Promise<unknown> {
   return scene.until(`the status says "${words}"`, async () => (await sentence(scene)).includes(words));
 }
 
@@ -37,11 +37,11 @@ eccScene('any two nodes may be killed, come back empty, and then any other two',
   await Promise.all(['n1', 'n2'].map((id) => scene.node(id).kill()));
   await expectAllFrom('n3', 'n4', 'n5');
   await load.untilWritten(500);
-  await untilItSays(scene, 'no further node may fail');
+  await untilItReports(scene, 'no further node may fail');
 
   await Promise.all(['n1', 'n2'].map((id) => scene.start(id)));
   await untilRedundant(scene, 'n3');
-  await untilItSays(scene, 'RS(3,2): serving; 2 more nodes may fail');
+  await untilItReports(scene, 'RS(3,2): serving; 2 more nodes may fail');
   await load.untilWritten(500);
 
   await Promise.all(['n3', 'n5'].map((id) => scene.node(id).kill()));

@@ -32,12 +32,12 @@ async function fillTwoDisks(scene: Scene): Promise<void> {
 
   // No group can do without a second node. Only a transaction that a client has already sent may still succeed.
   await fillDisk(scene, disks, 'n2');
-  const mostAcknowledged = transactions.acknowledged + founders.length;
+  const maxAcknowledged = transactions.acknowledged + founders.length;
   const refusedBefore = transactions.refusals.length;
   await scene.until('a transaction is refused for the full disk', () =>
     transactions.refusals.slice(refusedBefore).some((reply) => reply.includes('n2 cannot write to its disk')),
   );
-  expect(transactions.acknowledged).toBeLessThanOrEqual(mostAcknowledged);
+  expect(transactions.acknowledged).toBeLessThanOrEqual(maxAcknowledged);
 
   disks.free('n2');
   disks.free('n3');

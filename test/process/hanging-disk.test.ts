@@ -35,7 +35,7 @@ test.each([
           client,
           KEYS.map((key) => [key, 'written meanwhile']),
         );
-        await scene.node(sick).says(`the disk of ${sick} hangs`);
+        await scene.node(sick).waitForOutput(`the disk of ${sick} hangs`);
         expect(await isReady(scene, sick)).toBe(false);
         for (const id of healthy) await scene.until(`${id} is ready`, () => isReady(scene, id));
         await agreedMaster(scene, healthy);

@@ -22,7 +22,7 @@ test.each(['plain text', 'TLS'])('whichever port they are to, in %s', { timeout:
     const env: Record<string, string> = isSafe ? { HOLD_CA: 'tls/ca.pem' } : {};
     const client = new Child(`client of ${id}`, [FROZEN_CLIENT, ...Object.values(ports)], { cwd: scene.folder, env });
     try {
-      await client.says('holds them');
+      await client.waitForOutput('holds them');
       client.signal('SIGSTOP');
       node.signal('SIGTERM');
       await scene.until('the node has ended', () => !node.running);

@@ -114,7 +114,7 @@ describe('under a cgroup limit', needs('root, for a mount namespace', MAY_MOUNT)
     withScene(ECC, async (scene) => {
       scene.script = underCgroup(260);
       await scene.startAll();
-      await scene.node('n1').says('the memory limit is 44.0 MiB, derived from the cgroup limit of 260');
+      await scene.node('n1').waitForOutput('the memory limit is 44.0 MiB, derived from the cgroup limit of 260');
       expect(await ask(scene.planOf('n1').redis, 'INFO', 'memory')).toContain(`maxmemory:${44 * MIB}\r`);
       expect((await scene.cli(['cluster', 'status'])).stdout).toContain('memory limit: 44.0 MiB at n1, n2, n3');
       const client = scene.client();

@@ -42,10 +42,10 @@ scene('another machine takes the place of a node only if it is told to replace i
   const command = scene.startCommand(lost, { 'data-dir': join(scene.folder, 'elsewhere') });
 
   const refused = scene.spawn(lost, command);
-  await refused.says(
+  await refused.waitForOutput(
     `${lost} is registered at ${before}, but this node connects from ${now} with an empty data directory`,
   );
-  await refused.says('start it with --replace');
+  await refused.waitForOutput('start it with --replace');
   await refused.kill();
 
   const watched = scene.cli([
@@ -70,7 +70,7 @@ scene('cluster add lets a fourth node in, cluster remove takes it out', async (s
   await setText(scene.client('n1'), 'fruit', 'cherry');
 
   const early = scene.spawn('n4', scene.startCommand('n4'));
-  await early.says('the cluster does not expect a node named n4; run `');
+  await early.waitForOutput('the cluster does not expect a node named n4; run `');
 
   const added = await scene.cli(['cluster', 'add', 'n4']);
   expect(added).toMatchObject({ exitCode: 0, stderr: '' });
@@ -82,7 +82,7 @@ scene('cluster add lets a fourth node in, cluster remove takes it out', async (s
   const removed = await scene.cli(['cluster', 'remove', 'n4']);
   expect(removed).toEqual({ exitCode: 0, stdout: 'n4 is no longer a member\n', stderr: '' });
   await scene.until('three vote', async () => sizeOf(await scene.status('n1')) === 3);
-  await early.says('n4 was removed from the cluster');
+  await early.waitForOutput('n4 was removed from the cluster');
 
   const again = await scene.cli(['cluster', 'remove', 'n4']);
   expect(again.exitCode).toBe(5);

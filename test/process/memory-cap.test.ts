@@ -79,7 +79,7 @@ scene('a leader with a lower cap brings the store down to it', async (scene) => 
 
 scene('a cap that cannot be is refused at the start', async (scene) => {
   await scene.plan('n1', 'n2', 'n3');
-  for (const [flag, value, told] of [
+  for (const [flag, value, reported] of [
     ['max-memory', '12 parsecs', 'from 1mb to 16gb'],
     ['max-memory', '1kb', 'from 1mb to 16gb'],
     ['eviction', 'mru', 'noeviction, lru, ttl'],
@@ -88,6 +88,6 @@ scene('a cap that cannot be is refused at the start', async (scene) => {
     const answer = await scene.cli(scene.startCommand('n1', { [flag]: value }));
     expect(answer.exitCode).toBe(5);
     expect(answer.stderr).toContain(`--${flag}`);
-    expect(answer.stderr).toContain(told);
+    expect(answer.stderr).toContain(reported);
   }
 });

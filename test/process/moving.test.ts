@@ -62,17 +62,14 @@ async function isFed(scene: Scene): Promise<boolean | undefined> {
 
 const untilFed = (scene: Scene): Promise<boolean> => scene.until('a place moves to n4', () => isFed(scene));
 
-test(
-  'a move to a node that hangs is aborted, and repeated when the node resumes',
-  { timeout: SCENE_TIMEOUT_MS },
-  () =>
-    moveScene(async (scene) => {
-      scene.node('n4').signal('SIGSTOP');
-      await scene.until('nobody waits for n4', async () => (await isFed(scene)) === false);
-      scene.node('n4').signal('SIGCONT');
-      await untilFed(scene);
-      await scene.node('n4').kill();
-    }),
+test('a move to a node that hangs is aborted, and repeated when the node resumes', { timeout: SCENE_TIMEOUT_MS }, () =>
+  moveScene(async (scene) => {
+    scene.node('n4').signal('SIGSTOP');
+    await scene.until('nobody waits for n4', async () => (await isFed(scene)) === false);
+    scene.node('n4').signal('SIGCONT');
+    await untilFed(scene);
+    await scene.node('n4').kill();
+  }),
 );
 
 // A limit on the size of files stands in for a full disk, and only Linux can set it for a process that runs.

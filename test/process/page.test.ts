@@ -24,7 +24,7 @@ function again(work: () => Promise<unknown>): () => Promise<void> {
   };
 }
 
-async function untilTold(scene: Scene, words: string): Promise<string> {
+async function untilShown(scene: Scene, words: string): Promise<string> {
   const startedAtMs = performance.now();
   // A bookmark or a dashboard link would open the page in this way.
   const address = `http://somebody:secret@${scene.planOf('n1').http}/`;
@@ -44,18 +44,18 @@ test(
     playScene(async (scene) => {
       await scene.startAll();
       await untilRedundant(scene);
-      const well = await untilTold(scene, '2 more nodes may fail');
+      const well = await untilShown(scene, '2 more nodes may fail');
       expect(well).toContain('No problems.');
       expect(well).toContain('Shard placement');
 
       const client = scene.client();
       await setText(client, '<b>hot</b>', 'x');
       const cool = again(() => Promise.all(Array.from({ length: 500 }, () => client.get('<b>hot</b>'))));
-      await untilTold(scene, 'The hot key &lt;b&gt;hot&lt;/b&gt; receives');
+      await untilShown(scene, 'The hot key &lt;b&gt;hot&lt;/b&gt; receives');
       await cool();
 
       await scene.node('n5').kill();
-      const ill = await untilTold(scene, 'n5 is unreachable');
+      const ill = await untilShown(scene, 'n5 is unreachable');
       expect(ill).toContain('dcache node start --id n5');
       expect(ill).toContain('n5 is down');
     }, RS_3_2),

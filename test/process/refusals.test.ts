@@ -18,11 +18,11 @@ async function expectFailure(
   env: Readonly<Record<string, string>> = {},
 ): Promise<void> {
   const answer = await scene.cli(args, { env });
-  const said = args.join(' ');
-  expect(answer.stderr, said).toMatch(message);
-  expect(answer.exitCode, `${said}: ${answer.stderr}`).toBe(exitCode);
-  expect(answer.stdout, said).toBe('');
-  expect(answer.stderr, said).not.toMatch(/^ {4}at /m);
+  const output = args.join(' ');
+  expect(answer.stderr, output).toMatch(message);
+  expect(answer.exitCode, `${output}: ${answer.stderr}`).toBe(exitCode);
+  expect(answer.stdout, output).toBe('');
+  expect(answer.stderr, output).not.toMatch(/^ {4}at /m);
 }
 
 /** Listens on the port, as another program would. */

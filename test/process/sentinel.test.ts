@@ -122,7 +122,7 @@ scene('a taken Sentinel port stops a node only if a setting names it', async (cl
 
     const command = cluster.startCommand('n1', { 'base-port': String(port - 601) });
     const node = cluster.spawn('n1', command.toSpliced(command.indexOf('--sentinel-listen'), 2));
-    await node.says('n1 serves Redis clients on');
+    await node.waitForOutput('n1 serves Redis clients on');
     await cluster.until('the warning is logged', () =>
       `${node.stdout}${node.stderr}`.includes(`${sentinel} is in use`),
     );

@@ -62,7 +62,7 @@ eccScene(
     useDefaultLayout(scene, 3);
     const start = async (): Promise<Child> => {
       const cluster = scene.spawn('cluster start', ['cluster', 'start', '--nodes', '3']);
-      await cluster.says('The cluster is running.');
+      await cluster.waitForOutput('The cluster is running.');
       return cluster;
     };
     const first = await start();
@@ -91,13 +91,13 @@ eccScene(
     const secret = ['--cluster-secret-file', file];
     const args = ['cluster', 'start', '--mode', 'raft', '--nodes', '1', '--max-memory', '64mb', ...secret];
     const first = scene.spawn('cluster start', args);
-    await first.says('memory limit: 64.0 MiB');
+    await first.waitForOutput('memory limit: 64.0 MiB');
     const addUser = ['user', 'set', 'ops', '--role', 'admin', '--new-password-file', file, ...secret];
     await scene.until('the user exists', async () => (await scene.spawn('user set', addUser).ended).exitCode === 0);
     first.signal('SIGTERM');
     await first.ended;
     const second = scene.spawn('cluster start', args);
-    await second.says('The cluster is running.');
+    await second.waitForOutput('The cluster is running.');
     second.signal('SIGTERM');
     expect(await second.ended).toEqual({ exitCode: 0, signal: null });
   },

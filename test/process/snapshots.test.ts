@@ -37,7 +37,7 @@ scene('a node killed while it receives a snapshot has all data after a restart',
   for (const [round, step] of ['partly written', 'flushed', 'renamed'].entries()) {
     scene.environmentOf = () => ({ NODE_OPTIONS: STALL_SNAPSHOT, STALL_SNAPSHOT: step });
     const node = await scene.start(late, OFTEN);
-    await node.says(`snapshot stalled: ${step}`);
+    await node.waitForOutput(`snapshot stalled: ${step}`);
     await node.kill();
     expect(node.stderr, step).not.toContain('state restored from a snapshot');
     if (step !== 'renamed') expect(unfinished(), step).not.toEqual([]);
@@ -46,7 +46,7 @@ scene('a node killed while it receives a snapshot has all data after a restart',
   }
   scene.environmentOf = () => ({});
   const restored = await scene.start(late, OFTEN);
-  await restored.says('state restored from a snapshot');
+  await restored.waitForOutput('state restored from a snapshot');
   await restored.kill();
   await load(client, 460, 480);
 

@@ -95,21 +95,25 @@ describe('a node whose log has no reader', () => {
   });
 
   test('stops cleanly when its terminal is closed', needs('script from util-linux', HAS_TERMINALS), async () => {
-    const told = join(cluster.folder, 'exit-code');
+    const reported = join(cluster.folder, 'exit-code');
     const command = [process.execPath, ...nodeCommand('n3')].join(' ');
-    const { child } = start('script', ['-qec', `trap '' HUP; ${command}; echo $? > ${told}`, '/dev/null'], 'pipe');
+    const { child } = start('script', ['-qec', `trap '' HUP; ${command}; echo $? > ${reported}`, '/dev/null'], 'pipe');
     const report = await cluster.untilServing('n3');
     child.kill('SIGKILL');
     // A shell forwards the signals that it receives.
     const pid = report.nodes[0]?.pid ?? 0;
     process.kill(pid, 'SIGHUP');
     try {
-      const code = await until('the node has ended', () => existsSync(told) && readFileSync(told, 'utf8').trim(), {
-        deadlineMs: 40_000,
-      });
+      const code = await until(
+        'the node has ended',
+        () => existsSync(reported) && readFileSync(reported, 'utf8').trim(),
+        {
+          deadlineMs: 40_000,
+        },
+      );
       expect(code).toBe('0');
     } finally {
-      if (!existsSync(told)) process.kill(pid, 'SIGKILL'); // it has been orphaned
+      if (!existsSync(reported)) process.kill(pid, 'SIGKILL'); // it has been orphaned
     }
   });
 });
@@ -136,12 +140,12 @@ test('a log that was asked for as JSON has nothing else in it, from the first wo
   });
   refused.child.stderr?.on('data', (piece: Buffer) => (text += piece.toString()));
   expect(await refused.ended).toBe(5);
-  const said = text
+  const output = text
     .trimEnd()
     .split('\n')
     .map((line) => (JSON.parse(line) as { readonly msg: string }).msg);
-  expect(said).toContain('n4 has stopped');
-  expect(said.at(-1)).toMatch(/^--listen is "here"/);
+  expect(output).toContain('n4 has stopped');
+  expect(output.at(-1)).toMatch(/^--listen is "here"/);
 });
 
 test('a node that was started with nohup outlives the terminal', async () => {

@@ -59,7 +59,7 @@ test('new certificates are taken under load, and end no connection', { timeout: 
     await scene.untilServing();
     const stop = writing(scene.client());
     await makeCertificates(scene, '--renew', '--days', '30');
-    await Promise.all(scene.founders.map((id) => scene.node(id).says('certificates reloaded')));
+    await Promise.all(scene.founders.map((id) => scene.node(id).waitForOutput('certificates reloaded')));
     expect((await scene.untilServing()).up).toBe(3);
     expect(await stop()).toBeGreaterThan(0);
     for (const id of scene.founders)

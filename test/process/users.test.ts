@@ -67,13 +67,13 @@ scene('users are the same at every node, outlive a restart of all, and their pas
   for (const id of ['n1', 'n2', 'n3']) expect(await usersAt(scene, id)).toEqual(users);
 
   const nodes = ['n1', 'n2', 'n3'].map((id) => scene.node(id));
-  const told = nodes.map((node) => node.stdout + node.stderr).join('');
-  expect(told).toContain('user list loaded');
+  const reported = nodes.map((node) => node.stdout + node.stderr).join('');
+  expect(reported).toContain('user list loaded');
   await Promise.all(nodes.map((node) => node.kill()));
   const kept = filesUnder(scene.folder).filter((path) => path !== file);
   expect(kept.length).toBeGreaterThan(0);
   expect(kept.filter((path) => readFileSync(path).includes(PASSWORD))).toEqual([]);
-  expect(told).not.toContain(PASSWORD);
+  expect(reported).not.toContain(PASSWORD);
 
   await scene.startAll(protectedNodes);
   await scene.leader();

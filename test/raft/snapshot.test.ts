@@ -19,7 +19,7 @@ const snapshotAt = (index: number, term: number, confState = conf(VOTERS)): Snap
 const send = (snapshot: Snapshot, term = 5) => ({ type: 'snapshot', from: 2, term, snapshot }) as const;
 
 /** Returns a leader whose empty follower 2 needs a snapshot. */
-function leaderWithSnapshotUnderWay(): TestNode {
+function leaderWithSnapshotInFlight(): TestNode {
   const leader = new TestNode(1, { voters: [1, 2, 3], log: [1, 1, 1], commit: 3 }).becomeLeader({ commit: false });
   leader.receive(accepted(3, 2, 4));
   leader.compact();
@@ -110,7 +110,7 @@ describe('a follower', () => {
 
 describe('a leader', () => {
   it('sends a snapshot when the log does not reach back, and nothing else until it has arrived', () => {
-    const leader = leaderWithSnapshotUnderWay();
+    const leader = leaderWithSnapshotInFlight();
     expect(follower(leader)).toMatchObject({ state: 'snapshot', pendingSnapshot: 4, next: 5, paused: true });
     leader.propose('more');
     expect(ofType(leader.settle(), 'append').map(({ to }) => to)).toEqual([3]);
@@ -118,35 +118,35 @@ describe('a leader', () => {
   });
 
   it('continues when the follower acknowledges it', () => {
-    const leader = leaderWithSnapshotUnderWay();
+    const leader = leaderWithSnapshotInFlight();
     const sent = ofType(leader.receive(accepted(2, 2, 4)), 'append');
     expect(sent.map(({ prevIndex, entries }) => [prevIndex, entries.length])).toContainEqual([4, 1]);
     expect(follower(leader)?.state).toBe('replicate');
   });
 
   it('also continues if the follower got another snapshot that the log continues', () => {
-    const leader = leaderWithSnapshotUnderWay();
+    const leader = leaderWithSnapshotInFlight();
     leader.receive(accepted(3, 2, 5));
     leader.receive(accepted(2, 2, 5));
     expect(follower(leader)?.state).toBe('replicate');
   });
 
   it("after a successful transfer, waits for the follower's response and probes from there", () => {
-    const leader = leaderWithSnapshotUnderWay();
+    const leader = leaderWithSnapshotInFlight();
     leader.raw.reportSnapshot(2, true);
     expect(follower(leader)).toMatchObject({ state: 'probe', next: 5, paused: true, pendingSnapshot: 0 });
     expect(ofType(leader.receive(heartbeatAnswer), 'append')).toMatchObject([{ prevIndex: 4 }]);
   });
 
   it('after a failed transfer, retries from what it knows', () => {
-    const leader = leaderWithSnapshotUnderWay();
+    const leader = leaderWithSnapshotInFlight();
     leader.raw.reportSnapshot(2, false);
     expect(follower(leader)).toMatchObject({ state: 'probe', next: 1, paused: true });
     expect(ofType(leader.receive(heartbeatAnswer), 'snapshot')).toHaveLength(1);
   });
 
   it('ignores a report for a follower that needs no snapshot', () => {
-    const leader = leaderWithSnapshotUnderWay();
+    const leader = leaderWithSnapshotInFlight();
     leader.raw.reportSnapshot(3, true);
     leader.raw.reportSnapshot(9, true);
     expect(leader.raw.status().peers.find(({ id }) => id === 3)?.state).toBe('replicate');

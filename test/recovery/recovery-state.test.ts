@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { recoveryState, type EntryGoal, type RecoveringNode } from '../../src/recovery/recovery-state.js';
 import { clusterOf, DOWN, eccOf, transferTo } from '../cli/some-reports.js';
-import { applyAll, life, newMap } from '../cluster/some-maps.js';
+import { applyAll, incarnationOf, newMap } from '../cluster/some-maps.js';
 
 const MAP = newMap(2, 1);
-const out = (group: number) => ({ type: 'remove', group, epoch: 1, member: life(3) }) as const;
-const joins = (group: number) => ({ type: 'join', group, epoch: 2, member: life(3), replaces: 0 }) as const;
+const out = (group: number) => ({ type: 'remove', group, epoch: 1, member: incarnationOf(3) }) as const;
+const joins = (group: number) => ({ type: 'join', group, epoch: 2, member: incarnationOf(3), replaces: 0 }) as const;
 /** n3 has left groups 0 and 1, and is a learner in group 0. */
 const REFILLING = applyAll(MAP, [out(0), out(1), joins(0)]);
 const NO_GOALS: ReadonlyMap<string, EntryGoal> = new Map();
@@ -39,8 +39,8 @@ describe('in ecc mode a node', () => {
   });
 
   test('that has restarted waits until it is admitted, although the map has its previous incarnation in sync', () => {
-    const anew = clusterOf(MAP, { 3: { ecc: eccOf(3, { incarnation: life(3, 2).incarnation }) } });
-    expect(n3(anew)).toMatchObject({ stage: 'waiting', done: 0, total: 3 });
+    const restarted = clusterOf(MAP, { 3: { ecc: eccOf(3, { incarnation: incarnationOf(3, 2).incarnation }) } });
+    expect(n3(restarted)).toMatchObject({ stage: 'waiting', done: 0, total: 3 });
   });
 
   test('that is sent segments counts the groups it is in sync in, and the part of the others that it has', () => {

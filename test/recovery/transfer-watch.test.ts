@@ -1,9 +1,9 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { ClusterMap } from '../../src/cluster/map/cluster-map.js';
 import { TransferWatch, type TransferProgress } from '../../src/recovery/transfer-watch.js';
-import { life, newMap } from '../cluster/some-maps.js';
+import { incarnationOf, newMap } from '../cluster/some-maps.js';
 
-const LEARNER = life(3);
+const LEARNER = incarnationOf(3);
 const progress = (doneBytes: number, changed: Partial<TransferProgress> = {}): TransferProgress => ({
   group: 0,
   position: 0,

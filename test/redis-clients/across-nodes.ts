@@ -64,15 +64,15 @@ export function testAcrossNodes(cluster: () => ProcessCluster): void {
   test('commands have the events that they have in Redis', async () => {
     const next = await listen('AE');
     await writer.ask('SELECT', '8');
-    const told: Line[] = [];
+    const reported: Line[] = [];
     for (const [line] of EVENTS) {
       await writer.ask(...line.split(' '));
       await writer.ask('SET', 'end', '');
       const events: string[] = [];
       while (events.at(-1) !== 'set end') events.push((await next()).replace('__keyevent@8__:', ''));
-      told.push([line, events.slice(0, -1).join(', ')]);
+      reported.push([line, events.slice(0, -1).join(', ')]);
     }
-    expect(told).toEqual(EVENTS);
+    expect(reported).toEqual(EVENTS);
   });
 
   test('the creation, renaming and expiry of a key that the library writes are published once each', async () => {

@@ -58,7 +58,7 @@ const CLIENTS: readonly [string, Open][] = [
 ];
 
 /** By default, node-redis 5 keeps using a dead node, with Redis too. */
-const LEARNS_ANEW = (name: string): boolean => name !== 'node-redis 5';
+const REFRESHES_SLOTS = (name: string): boolean => name !== 'node-redis 5';
 
 /** A request for a dead node may wait forever. */
 function patiently(answers: Promise<unknown[]>): Promise<unknown[]> {
@@ -103,7 +103,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
           expect(counts.reduce((sum, count) => sum + count, 0)).toBe(CLIENTS.length * KEYS.length);
 
           await scene.node(victim).kill();
-          for (const [name, client] of clients.filter(([name]) => LEARNS_ANEW(name))) {
+          for (const [name, client] of clients.filter(([name]) => REFRESHES_SLOTS(name))) {
             await scene.until(`${name} has found the next owners`, async () => {
               const values = await patiently(Promise.all(KEYS.map((key) => client.get(`${name} ${key}`))));
               return values.length === KEYS.length && values.every((value, i) => value === KEYS[i]);

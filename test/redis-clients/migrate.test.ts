@@ -39,7 +39,7 @@ async function startServer(lines: readonly string[] = [], program = 'redis-serve
   writeFileSync(join(cwd, 'redis.conf'), config.join('\n'));
   const isSentinel = lines.some((line) => line.startsWith('sentinel'));
   const child = new Child(`redis on ${port}`, ['redis.conf', ...(isSentinel ? ['--sentinel'] : [])], { cwd, program });
-  await child.says(isSentinel ? '+monitor' : 'Ready to accept');
+  await child.waitForOutput(isSentinel ? '+monitor' : 'Ready to accept');
   const client = new Redis(port, '127.0.0.1');
   cleanups.push(
     () => client.disconnect(),
@@ -88,10 +88,10 @@ test.for([
     await send(source, `${ALL_TYPES}; ${extra}`);
     await source.client.function('LOAD', LIBRARY);
     const child = migrate('--from', source.url, '--follow', '--replace');
-    await child.says('in sync');
+    await child.waitForOutput('in sync');
     expect(await dcache.pexpiretime('text')).toBe(await source.client.pexpiretime('text'));
     await send(source, `CLIENT KILL TYPE replica; ${LATER}`);
-    await child.says('resumed without a new snapshot');
+    await child.waitForOutput('resumed without a new snapshot');
     expect(await cutOver(child, source)).toMatchObject({ method: 'psync', loaded: 8 });
 
     expect(
@@ -111,7 +111,7 @@ test.for([
   const lines = ['shutdown-timeout 3600', 'min-replicas-to-write 1'];
   const source = await startServer(lines, program);
   const child = migrate('--from', source.url, '--follow', '--replace');
-  await child.says('in sync');
+  await child.waitForOutput('in sync');
   expect(child.stderr).toContain('counts --follow as a replica for min-replicas-to-write');
   await source.client.set('a', '1');
   await until('the write has arrived', async () => (await dcache.get('a')) === '1');
@@ -126,7 +126,7 @@ test.for([
 
   await child.kill();
   const last = migrate('--from', replica.url, '--follow', '--replace');
-  await last.says('in sync');
+  await last.waitForOutput('in sync');
   replica.child.signal('SIGTERM');
   await replica.child.ended;
 });
@@ -181,14 +181,14 @@ test('one database is followed through a Sentinel and across its failover', asyn
   const sentinel = await startServer([`sentinel monitor main 127.0.0.1 ${primary.port} 1`]);
   const url = `${sentinel.url}/2`;
   const child = migrate('--from', url, '--follow', '--replace');
-  await child.says('in sync');
+  await child.waitForOutput('in sync');
   await until('the failover begins', () =>
     send(sentinel, 'SENTINEL FAILOVER main').then(
       () => true,
       () => false,
     ),
   );
-  await child.says('reconnecting');
+  await child.waitForOutput('reconnecting');
   await send(replica, 'MOVE moved 2; SELECT 2; INCR a; DEL gone');
   await until(
     'the writes have arrived',
@@ -212,7 +212,7 @@ test('all shards of a Redis Cluster are followed, copied anew after a flush of o
   const write = (): Promise<unknown> => Promise.all(Array.from({ length: 100 }, (_, i) => cluster.incr(`key${i}`)));
   await write();
   const child = migrate('--from', second.url, '--follow', '--replace');
-  await child.says('in sync');
+  await child.waitForOutput('in sync');
   await first.client.flushall();
   await until('it is in sync again', () => /was flushed[^]*in sync/.test(child.stderr));
   await write();
@@ -224,7 +224,7 @@ test('all shards of a Redis Cluster are followed, copied anew after a flush of o
 test('no write is lost or repeated when the node in use is killed, and a renewal brings back a missing key', async () => {
   const source = await startServer();
   const child = migrate('--from', source.url, '--follow', '--replace');
-  await child.says('in sync');
+  await child.waitForOutput('in sync');
   await send(source, 'HSET session user ann');
   await until('the key has arrived', async () => (await dcache.del('session')) === 1);
   await send(source, 'EXPIRE session 5000');

@@ -65,7 +65,7 @@ test('without a writable directory, it lists the directories that it tried', NEE
 
 test('a cluster of five survives a kill, serves Redis and native clients, and stops', NEEDS_LINUX, async () => {
   const cluster = call('cluster', 'start', '--nodes', String(NODES));
-  await cluster.says('The cluster is running.');
+  await cluster.waitForOutput('The cluster is running.');
   // The suggested command kills n1.
   const { redisListen } = defaultNode(2);
   const redis = new Redis(Number(redisListen.split(':')[1]));

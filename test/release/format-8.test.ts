@@ -54,7 +54,7 @@ describe('data directories of format 8', needs('the git history (git fetch --uns
       await scene.until('the cluster version is 8', async () => (await scene.status('n1'))?.clusterVersion === 8);
       await grow(scene, 0);
       await fill(scene);
-      if (shape.mode === 'raft') for (const id of scene.founders) await scene.node(id).says('snapshot taken');
+      if (shape.mode === 'raft') for (const id of scene.founders) await scene.node(id).waitForOutput('snapshot taken');
       await grow(scene, 1);
       const [writes, reads] = [COLLECTIONS.map(([write]) => write), COLLECTIONS.map(([, read]) => read)];
       await send(scene, writes);

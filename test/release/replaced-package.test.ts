@@ -30,7 +30,7 @@ async function startInstalled(
   await installed.install(source);
   const cluster = scene.spawn('cluster start', ['cluster', 'start'], {}, installed.program);
   // This part of the startup message is the same in every release.
-  await cluster.says('Logs: ');
+  await cluster.waitForOutput('Logs: ');
   await scene.client().mset(KEYS.map((key, i) => [key, VALUES[i] ?? '']));
   return { installed, cluster };
 }

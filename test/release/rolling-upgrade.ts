@@ -36,11 +36,11 @@ async function expectRefusal(scene: ReleaseScene, id: string, { release }: Relea
     scene.spawn(name, scene.startCommand(id, { 'data-dir': dataDir }), {}, scene.oldProgram);
 
   const onItsFolder = start(`${id}, old, on its folder`, `data-${id}`);
-  await onItsFolder.says(release === '0.1.0' ? 'format version' : 'the log is of cluster version');
+  await onItsFolder.waitForOutput(release === '0.1.0' ? 'format version' : 'the log is of cluster version');
   expect((await onItsFolder.ended).exitCode).not.toBe(0);
 
   const onAnEmptyFolder = start(`${id}, old, on an empty folder`, `empty-${id}`);
-  await onAnEmptyFolder.says('runs a release of dcache that is too old for its cluster');
+  await onAnEmptyFolder.waitForOutput('runs a release of dcache that is too old for its cluster');
   await onAnEmptyFolder.kill();
 
   scene.choose(id, 'this build');

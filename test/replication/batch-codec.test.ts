@@ -63,7 +63,7 @@ const nearlyUsual = fc.oneof(
     )
     .map(([number, other]): DataMessage => ({ ...answer(number, number + 1, number + 2), ...other })),
 );
-const someTurn = fc.array(
+const someBatch = fc.array(
   fc.oneof(nearlyUsual, DATA_MESSAGES.append, DATA_MESSAGES['append-reply'], ANY_DATA_MESSAGE),
   { maxLength: 12 },
 );
@@ -71,7 +71,7 @@ const someTurn = fc.array(
 describe.each([true, false])('partitions merged: %s', (joinsPartitions) => {
   test('messages round-trip in order, within the estimated size', () => {
     fc.assert(
-      fc.property(someTurn, (messages) => {
+      fc.property(someBatch, (messages) => {
         const bytes = encode(messages, joinsPartitions);
         expect(decode(bytes)).toEqual(messages);
         expect(bytes.length).toBeLessThanOrEqual(messages.reduce((sum, message) => sum + dataMessageBytes(message), 1));
@@ -81,7 +81,7 @@ describe.each([true, false])('partitions merged: %s', (joinsPartitions) => {
 
   test('a truncated batch is refused', () => {
     fc.assert(
-      fc.property(someTurn, fc.nat(), (messages, draw) => {
+      fc.property(someBatch, fc.nat(), (messages, draw) => {
         const bytes = encode(messages, joinsPartitions);
         expect(() => decode(bytes.subarray(0, draw % bytes.length))).toThrow(MalformedBytes);
       }),

@@ -8,7 +8,7 @@ import { GroupWorld } from './group-world.js';
 const SEED = 7;
 const WRITES = 30;
 const ROUNDS = 5;
-const BACKUP = 4;
+const REPLICA = 4;
 
 const owedIn = ({ nodes }: GroupWorld): number =>
   nodes.reduce((sum, { replica }) => sum + (replica?.parity?.owed().length ?? 0), 0);
@@ -16,15 +16,15 @@ const owedIn = ({ nodes }: GroupWorld): number =>
 it('a replica folds none of it: its shard misses the segment until it has the bytes that the primary sealed', () => {
   const world = new GroupWorld(SEED, 3, 2);
   world.settle();
-  let mostOwed = 0;
+  let maxMissing = 0;
   const write = (): void =>
     world.writeSome(WRITES, () => {
-      mostOwed = Math.max(mostOwed, owedIn(world));
+      maxMissing = Math.max(maxMissing, owedIn(world));
       return false;
     });
   write();
   for (let round = 0; round < ROUNDS; round++) {
-    const flipped = [0, 1, 2].flatMap((position) => world.mishaps.flipBits(BACKUP, position, 'open'));
+    const flipped = [0, 1, 2].flatMap((position) => world.faults.flipBits(REPLICA, position, 'open'));
     expect(flipped.length).toBeGreaterThan(0);
     for (let spells = 0; flipped.some(({ state }) => state === 'open'); spells++) {
       if (spells > 20) throw new Error('a segment stays open');
@@ -34,5 +34,5 @@ it('a replica folds none of it: its shard misses the segment until it has the by
     expect(owedIn(world)).toBe(0);
     world.check();
   }
-  expect(mostOwed).toBeGreaterThan(0);
+  expect(maxMissing).toBeGreaterThan(0);
 });

@@ -7,7 +7,7 @@ import { loopKernel } from '../../src/erasure/xor-kernel.js';
 import { SipKeyHash, seedOfCluster } from '../../src/store/index/key-hash.js';
 import { runs } from '../support/effort.js';
 import { unlimitedMemory } from '../support/unlimited-memory.js';
-import { applyAll, groupOf, life, newMap } from '../cluster/some-maps.js';
+import { applyAll, groupOf, incarnationOf, newMap } from '../cluster/some-maps.js';
 import { playGroup } from './group-play.js';
 import { type Effect, recordingPort } from './recording-port.js';
 
@@ -50,7 +50,7 @@ test('the opening Append of an epoch is refused until the map has reached that e
   const replica = new GroupReplica(
     {
       port: recordingPort(effects),
-      self: life(3),
+      self: incarnationOf(3),
       k: 2,
       m: 1,
       hash: new SipKeyHash(seedOfCluster('0'.repeat(32))),
@@ -75,13 +75,13 @@ test('the opening Append of an epoch is refused until the map has reached that e
     effects.splice(0).flatMap((effect) => {
       return effect.type === 'send' && effect.message.type === 'append-reply' ? [effect.message.status] : [];
     });
-  replica.onMessage(life(1), opening, 0);
+  replica.onMessage(incarnationOf(1), opening, 0);
   expect(statuses()).toEqual(['not-yet']);
   replica.onMap(groupOf(applyAll(map, [{ type: 'renew', group: 0, epoch: 1 }])));
   expect(statuses()).toEqual(['matched']);
 
   // A message from an earlier epoch is obsolete.
-  replica.onMessage(life(1), { ...opening, epoch: 3 }, 0);
+  replica.onMessage(incarnationOf(1), { ...opening, epoch: 3 }, 0);
   const [renew3, renew4] = [2, 3].map((epoch) => ({ type: 'renew', group: 0, epoch }) as const);
   if (renew3 === undefined || renew4 === undefined) throw new Error('two commands');
   replica.onMap(groupOf(applyAll(map, [{ type: 'renew', group: 0, epoch: 1 }, renew3, renew4])));

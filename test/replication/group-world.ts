@@ -18,19 +18,19 @@ import { CommittedEntries } from './group-world/committed-entries.js';
 import { GroupLinks } from './group-world/group-links.js';
 import { GroupNodes, type GroupNode } from './group-world/group-nodes.js';
 import { MapLeader } from './group-world/map-leader.js';
-import { Mishaps } from './group-world/mishaps.js';
+import { FaultInjector } from './group-world/mishaps.js';
 import { PromisedValues } from './group-world/promised-values.js';
 import { RepeatedMessages } from './group-world/repeated-messages.js';
 import { SegmentCounts } from './group-world/segment-counts.js';
 import { SegmentRebuilds } from './group-world/segment-rebuilds.js';
 
-const TURNS_PER_WRITE = 12;
+const STEPS_PER_WRITE = 12;
 const KEYS = 20;
 const VALUE_BYTES = [8, 60, 300, 900, 9000];
 
 export class GroupWorld {
   readonly k: number;
-  readonly mishaps: Mishaps;
+  readonly faults: FaultInjector;
   private readonly prng: Prng;
   private readonly members: GroupNodes;
   private readonly links: GroupLinks;
@@ -51,13 +51,13 @@ export class GroupWorld {
     const codec = new ErasureCodec(erasureCode(k, m), loopKernel);
     this.k = k;
     this.prng = prng;
-    const nodes = new GroupNodes({ k, m, codec, prng, roomSeed: seed });
+    const nodes = new GroupNodes({ k, m, codec, prng, memorySeed: seed });
     const links = new GroupLinks({
       nodes: nodes.all,
       prng,
       nowMs: () => this.nowMs,
       steps: () => this.steps,
-      onTold: (node) => this.execute(node),
+      onReported: (node) => this.execute(node),
       onDelivered: (from, to, message) => {
         if (to.self !== undefined) this.segments.onDelivered(to.self, message);
         this.execute(to);
@@ -71,7 +71,7 @@ export class GroupWorld {
     this.repeated = new RepeatedMessages(nodes, prng);
     this.rebuilds = new SegmentRebuilds(nodes, codec, prng, k);
     this.entries = new CommittedEntries(nodes, k);
-    this.mishaps = new Mishaps({ k, prng, nodes, links, leader });
+    this.faults = new FaultInjector({ k, prng, nodes, links, leader });
     this.rest = new GroupAtRest({ k, codec, nodes, links, rebuilds: this.rebuilds, promised: this.promised });
   }
 
@@ -94,7 +94,7 @@ export class GroupWorld {
       resets: this.links.resets,
       rebuilds: this.rebuilds.rebuilt,
       ...this.leader.counts,
-      ...this.mishaps.counts,
+      ...this.faults.counts,
       ...this.segments.counts,
     };
   }
@@ -105,9 +105,9 @@ export class GroupWorld {
   }
 
   /** Performs one random step. */
-  step(mishaps: boolean): void {
+  step(withFaults: boolean): void {
     this.steps++;
-    this.members.isRoomFitful = mishaps;
+    this.members.isMemoryUnreliable = withFaults;
     this.nowMs += this.prng.below(5);
     const what = this.prng.below(1010);
     if (what < 480) this.links.deliverOne();
@@ -116,21 +116,21 @@ export class GroupWorld {
     else if (what < 760) this.advanceMap(this.prng.pick(this.nodes));
     else if (what < 900) this.flush(this.prng.pick(this.nodes));
     else if (what < 960) this.leader.plan(this.nowMs);
-    else if (!mishaps) this.links.connectSome();
+    else if (!withFaults) this.links.connectSome();
     else if (what < 970) this.links.connectSome();
     else if (what < 976) this.links.resetSome();
-    else if (what < 978) this.mishaps.crashSome();
-    else if (what < 984) this.mishaps.restartSome();
-    else if (what < 987) this.mishaps.takeSomeOut();
+    else if (what < 978) this.faults.crashSome();
+    else if (what < 984) this.faults.restartSome();
+    else if (what < 987) this.faults.takeSomeOut();
     else if (what < 990) this.links.stallSome();
     else if (what < 1000) this.deliverAgain();
-    else if (what < 1006) this.mishaps.resetSomeShard();
+    else if (what < 1006) this.faults.resetSomeShard();
     else this.rebuilds.refoldSome();
   }
 
   /** Runs without faults until the group is idle. */
   settle(rounds = 4000): void {
-    this.members.isRoomFitful = false;
+    this.members.isMemoryUnreliable = false;
     this.links.endStalls();
     for (let round = 0; round < rounds; round++) {
       this.nowMs += 5;
@@ -170,7 +170,7 @@ export class GroupWorld {
     let turns = 0;
     for (let i = 0; i < count; i++) {
       this.write(i % this.k);
-      for (let turn = 0; turn < TURNS_PER_WRITE; turn++) {
+      for (let turn = 0; turn < STEPS_PER_WRITE; turn++) {
         if (onTurn(turns++)) return;
         this.turn();
       }

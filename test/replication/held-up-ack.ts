@@ -21,7 +21,7 @@ import { recordingPort } from './recording-port.js';
 import { Notes } from '../../src/replication/notes.js';
 
 const HOLDER = 'a' as NodeId;
-const BACKUP = { nodeId: 'b' as NodeId, incarnation: 1 as Incarnation };
+const REPLICA = { nodeId: 'b' as NodeId, incarnation: 1 as Incarnation };
 const KEY = new TextEncoder().encode('fruit');
 const VALUE = new TextEncoder().encode('cherry');
 const NOW_MS = 1_000;
@@ -53,7 +53,7 @@ export function playHeldUpAck(): void {
       pace: new TransferPace(),
       port: recordingPort([]),
     },
-    { epoch: EPOCH, replicas: [BACKUP], learners: [], holder: HOLDER, versionFloor: 1_000_000 },
+    { epoch: EPOCH, replicas: [REPLICA], learners: [], holder: HOLDER, versionFloor: 1_000_000 },
   );
   const acknowledge = (epoch: number, index: number): void => {
     const reply: AppendReply = {
@@ -68,7 +68,7 @@ export function playHeldUpAck(): void {
       freeBytes: 0,
       pressure: 'none',
     };
-    primary.onAppendReply(BACKUP, reply, NOW_MS);
+    primary.onAppendReply(REPLICA, reply, NOW_MS);
   };
   acknowledge(EPOCH, 0); // the promise
   const { index } = primary.change(() => primary.store.set(KEY, VALUE, 1, NOW_MS));

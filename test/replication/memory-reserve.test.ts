@@ -31,10 +31,10 @@ describe('the reserve of a large memory limit', () => {
 
 describe('the number of positions that fit on a node', () => {
   test("is a new cluster's share per node at the minimum limit, and more at a larger one", () => {
-    const least = minMemoryLimitBytes(RS32);
-    expect(mostPlaces(least, RS32)).toBe(5);
-    expect(mostPlaces(least, { ...RS32, shardCounts: { data: 0, parity: 0 } })).toBe(5);
-    expect(mostPlaces(2 * least, RS32)).toBeGreaterThan(5);
+    const minimum = minMemoryLimitBytes(RS32);
+    expect(mostPlaces(minimum, RS32)).toBe(5);
+    expect(mostPlaces(minimum, { ...RS32, shardCounts: { data: 0, parity: 0 } })).toBe(5);
+    expect(mostPlaces(2 * minimum, RS32)).toBeGreaterThan(5);
     expect(mostPlaces(Infinity, RS32)).toBe(1_000);
   });
 
@@ -45,13 +45,13 @@ describe('the number of positions that fit on a node', () => {
     ]);
     for (const layout of [STANDARD_LAYOUT, small]) {
       for (const { k, m } of CODES) {
-        const least = minMemoryLimitBytes({ k, m, layout });
+        const minimum = minMemoryLimitBytes({ k, m, layout });
         for (let data = 0; data <= k; data++) {
           for (let parity = 0; parity <= m; parity++) {
-            const most = mostPlaces(least, { k, m, layout, shardCounts: { data, parity } });
-            expect([k, m, data, parity, most >= k + m]).toEqual([k, m, data, parity, true]);
-            expect(reserveBytes(least, { k, m, layout, shardCounts: { data, parity } })).toBeLessThanOrEqual(
-              reserveBytes(least, { k, m, layout }),
+            const maximum = mostPlaces(minimum, { k, m, layout, shardCounts: { data, parity } });
+            expect([k, m, data, parity, maximum >= k + m]).toEqual([k, m, data, parity, true]);
+            expect(reserveBytes(minimum, { k, m, layout, shardCounts: { data, parity } })).toBeLessThanOrEqual(
+              reserveBytes(minimum, { k, m, layout }),
             );
           }
         }

@@ -54,16 +54,16 @@ test('without an eviction policy, a full node refuses writes of all primaries', 
 });
 
 test('with lru, a node that is low on memory asks primaries with much older values than its own to evict', () => {
-  const told = (policy: EvictionPolicy, coldestAt: number): string => {
+  const reported = (policy: EvictionPolicy, coldestAt: number): string => {
     const memory = full(policy, 20, 11, 1);
     memory.onReclaim(true);
     memory.pool.openings = 1_000;
     memory.evictedAt = 500;
     return memory.pressureFor(MIB, false, coldestAt);
   };
-  expect(told('lru', 100)).toBe('full');
-  expect(told('lru', 450)).toBe('relieving');
-  expect(told('noeviction', 100)).toBe('relieving');
+  expect(reported('lru', 100)).toBe('full');
+  expect(reported('lru', 450)).toBe('relieving');
+  expect(reported('noeviction', 100)).toBe('relieving');
 });
 
 test('a reset to a limit that is too low for the shard positions leaves memory for values', () => {

@@ -19,7 +19,10 @@ import { playHeldUpAck } from './held-up-ack.js';
 import { type Effect, recordingPort } from './recording-port.js';
 import { Notes } from '../../src/replication/notes.js';
 
-const member = (name: string, life = 1): GroupMember => ({ nodeId: name as NodeId, incarnation: life as Incarnation });
+const member = (name: string, generation = 1): GroupMember => ({
+  nodeId: name as NodeId,
+  incarnation: generation as Incarnation,
+});
 const [b, c] = [member('b'), member('c')];
 const HOLDER = 'a' as NodeId;
 const KEY = new TextEncoder().encode('fruit');

@@ -5,7 +5,7 @@ import type { GroupImage } from '../../src/replication/group-image.js';
 import { EMPTY_HEADER } from '../../src/replication/entry-codec.js';
 import { SegmentCandidates } from '../../src/replication/reusable-segments.js';
 import { seedOfCluster, SipKeyHash } from '../../src/store/index/key-hash.js';
-import { life } from '../cluster/some-maps.js';
+import { incarnationOf } from '../cluster/some-maps.js';
 import { CLUSTER } from '../cluster/some-members.js';
 import { SMALL_LAYOUT } from '../store/store-fixture.js';
 import { recordedStore } from './entry-fixture.js';
@@ -23,13 +23,13 @@ export function someImage(): GroupImage {
   const entries = [{ index: 201, epoch: 4, bytes: Uint8Array.of(1, 2, 3) }];
   return {
     clusterId: CLUSTER,
-    nodeId: life(1).nodeId,
+    nodeId: incarnationOf(1).nodeId,
     mapIndex: 17,
     history: { lossGeneration: 2, droppedDictionaries: 300 },
     group: 3,
     shardPosition: 1,
     logStarts: [0, 2 ** 24],
-    incarnations: [life(1).incarnation, life(1, 2).incarnation],
+    incarnations: [incarnationOf(1).incarnation, incarnationOf(1, 2).incarnation],
     partitions: [{ position: 1, store: partition, appliedIndex: 200, appliedEpoch: 3, header: EMPTY_HEADER, entries }],
     parity: {
       shards: [{ number: 1, block, contributions: [{ position: 0, checksum: -5 }] }],
@@ -44,11 +44,18 @@ export const SOME_RECORDS: readonly JournalRecord[] = [
   {
     type: 'incarnations',
     mapIndex: 9,
-    incarnations: [1, 2].map((each) => ({ incarnation: life(1, each).incarnation, isWhole: each > 1 })),
+    incarnations: [1, 2].map((each) => ({ incarnation: incarnationOf(1, each).incarnation, isWhole: each > 1 })),
   },
   {
     type: 'begin',
-    head: { clusterId: CLUSTER, nodeId: life(1).nodeId, mapIndex: 17, group: 3, shardPosition: 1, logStarts: [0, 5] },
+    head: {
+      clusterId: CLUSTER,
+      nodeId: incarnationOf(1).nodeId,
+      mapIndex: 17,
+      group: 3,
+      shardPosition: 1,
+      logStarts: [0, 5],
+    },
   },
   { type: 'entry', group: 3, position: 1, entry: { index: 6, epoch: 4, bytes: Uint8Array.of(1, 2, 3) } },
   { type: 'durable', group: 3, position: 1, index: 6 },

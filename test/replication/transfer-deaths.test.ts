@@ -32,18 +32,18 @@ const ONE_MORE_MAY_DIE: readonly Scene[] = [
   { what: 'parity holder', k: 3, m: 2, learner: 3, primary: 0 },
 ];
 
-type Mishap = (world: GroupWorld, scene: Scene) => void;
+type Fault = (world: GroupWorld, scene: Scene) => void;
 
 const CUT_OFF = 'the learner is cut off for a moment';
-const DEATHS: readonly (readonly [string, Mishap])[] = [
-  ['the learner dies', (world, { learner }) => world.mishaps.crash(learner)],
-  [CUT_OFF, (world, { learner }) => world.mishaps.resetLinksOf(learner)],
-  ['a primary is cut off for a moment', (world, { primary }) => world.mishaps.resetLinksOf(primary)],
+const DEATHS: readonly (readonly [string, Fault])[] = [
+  ['the learner dies', (world, { learner }) => world.faults.crash(learner)],
+  [CUT_OFF, (world, { learner }) => world.faults.resetLinksOf(learner)],
+  ['a primary is cut off for a moment', (world, { primary }) => world.faults.resetLinksOf(primary)],
   ['the leader of the map dies, and the next one begins an epoch', (world) => world.renewEpoch()],
 ];
-const DEATHS_OF_PRIMARIES: readonly (readonly [string, Mishap])[] = [
-  ['a primary dies', (world, { primary }) => world.mishaps.crash(primary)],
-  ['a primary is taken out and comes back', (world, { primary }) => void world.mishaps.takeOut(primary)],
+const DEATHS_OF_PRIMARIES: readonly (readonly [string, Fault])[] = [
+  ['a primary dies', (world, { primary }) => world.faults.crash(primary)],
+  ['a primary is taken out and comes back', (world, { primary }) => void world.faults.takeOut(primary)],
 ];
 
 /** Creates a group whose learner has missed some writes, kept its memory, and may return now. */
@@ -52,18 +52,18 @@ function returning({ k, m, learner }: Scene): GroupWorld {
   world.settle();
   world.writeSome(BEFORE);
   world.settle();
-  expect(world.mishaps.takeOut(learner)).toBe(true);
+  expect(world.faults.takeOut(learner)).toBe(true);
   world.writeSome(AWAY);
   return world;
 }
 
 /** Runs the resync, with an interruption after `at` messages. */
-function play(scene: Scene, mishap: Mishap, at: number): { readonly steps: number; readonly world: GroupWorld } {
+function play(scene: Scene, fault: Fault, at: number): { readonly steps: number; readonly world: GroupWorld } {
   const world = returning(scene);
   let isOver = false;
   const steps = world.run((step) => {
     if (step === at && !isOver) {
-      mishap(world, scene);
+      fault(world, scene);
       isOver = true;
     }
     return world.group.inSync.length === scene.k + scene.m;
@@ -74,12 +74,12 @@ function play(scene: Scene, mishap: Mishap, at: number): { readonly steps: numbe
 }
 
 /** Runs for every message of the resync, or every `stride`th. */
-function playEach(scene: Scene, mishap: Mishap, stride: number): readonly GroupWorld[] {
+function playEach(scene: Scene, fault: Fault, stride: number): readonly GroupWorld[] {
   const { steps } = play(scene, () => undefined, -1);
   const worlds: GroupWorld[] = [];
   for (let at = 0; at < steps; at += stride) {
     try {
-      worlds.push(play(scene, mishap, at).world);
+      worlds.push(play(scene, fault, at).world);
     } catch (error) {
       throw new Error(`at message ${at} of ${steps}`, { cause: error });
     }
@@ -94,8 +94,8 @@ describe.each(ONE_AWAY)('a $what that returns with its memory', (scene) => {
     expect(sentAgain).toBe(0);
   });
 
-  it.each(DEATHS)('loses nothing when at any message %s', (what, mishap) => {
-    const worlds = playEach(scene, mishap, STRIDE);
+  it.each(DEATHS)('loses nothing when at any message %s', (what, fault) => {
+    const worlds = playEach(scene, fault, STRIDE);
     expect(worlds.length).toBeGreaterThan(20 / STRIDE);
     // Segments that it had received before its connections broke are not sent again.
     if (what === CUT_OFF) for (const { counts } of worlds) expect(counts.sentAgain).toBe(0);
@@ -103,8 +103,8 @@ describe.each(ONE_AWAY)('a $what that returns with its memory', (scene) => {
 });
 
 describe.each(ONE_MORE_MAY_DIE)('a $what of a group in which one more may die', (scene) => {
-  it.each(DEATHS_OF_PRIMARIES)('loses nothing when, at any time, %s', (_, mishap) => {
-    const worlds = playEach(scene, mishap, 3 * STRIDE);
+  it.each(DEATHS_OF_PRIMARIES)('loses nothing when, at any time, %s', (_, fault) => {
+    const worlds = playEach(scene, fault, 3 * STRIDE);
     expect(worlds.some(({ counts }) => counts.failovers + counts.outings > 1)).toBe(true);
   });
 });
@@ -115,7 +115,7 @@ describe.each(ONE_AWAY)('a $what that has been declared complete and dies before
     world.run(() => world.hasDeclaration);
     expect(world.group.inSync).toHaveLength(scene.k + scene.m - 1);
     const { promotions } = world.counts;
-    world.mishaps.crash(scene.learner);
+    world.faults.crash(scene.learner);
     const sentBefore = world.counts.sent + world.counts.keptRaw + world.counts.keptFolded;
     world.run(() => world.counts.promotions > promotions);
     expect(world.counts.sent).toBeGreaterThan(sentBefore);
@@ -130,9 +130,9 @@ describe('a primary in whose sealed segments bits have flipped', () => {
     world.settle();
     world.writeSome(2 * BEFORE);
     world.settle();
-    if (what === 'comes back empty') world.mishaps.crash(4);
-    else expect(world.mishaps.takeOut(4)).toBe(true);
-    expect(world.mishaps.flipBits(0, 0, 'sealed').length).toBeGreaterThan(2);
+    if (what === 'comes back empty') world.faults.crash(4);
+    else expect(world.faults.takeOut(4)).toBe(true);
+    expect(world.faults.flipBits(0, 0, 'sealed').length).toBeGreaterThan(2);
     world.writeSome(AWAY);
     const { rebuilds } = world.counts;
     world.settle();

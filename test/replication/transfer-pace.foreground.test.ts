@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { ForegroundRate } from '../../src/replication/transfer-pace.js';
 
-const LEAST = 5 * 1024 * 1024;
+const MINIMUM = 5 * 1024 * 1024;
 const TICK_MS = 10;
 
 class Node {
@@ -27,12 +27,12 @@ describe('the share of a serving node for transfers', () => {
   it('is about the minimum from the first request on', () => {
     const node = new Node();
     node.spend(500, 0, false);
-    expect(node.spend(TICK_MS, 0, true)).toBeLessThan(1.5 * LEAST);
+    expect(node.spend(TICK_MS, 0, true)).toBeLessThan(1.5 * MINIMUM);
   });
 
   it('stays at the minimum while the event loop is delayed, and is larger otherwise', () => {
-    expect(new Node().spend(10_000, 8, true)).toBe(LEAST);
-    expect(new Node().spend(1_000, 0.5, true)).toBeGreaterThan(4 * LEAST);
+    expect(new Node().spend(10_000, 8, true)).toBe(MINIMUM);
+    expect(new Node().spend(1_000, 0.5, true)).toBeGreaterThan(4 * MINIMUM);
   });
 
   it('falls within a second when the event loop is delayed, and recovers afterwards', () => {

@@ -25,8 +25,8 @@ describe('transfer pacing', () => {
           let sum = 0;
           for (const { atMs, bytes } of cuts.slice(i)) {
             sum += bytes;
-            const most = (bytesPerSecond * (atMs - first.atMs + 100)) / 1000 + SEGMENT_BYTES;
-            expect(sum).toBeLessThanOrEqual(most + 1);
+            const maximum = (bytesPerSecond * (atMs - first.atMs + 100)) / 1000 + SEGMENT_BYTES;
+            expect(sum).toBeLessThanOrEqual(maximum + 1);
           }
         });
       }),
@@ -63,7 +63,7 @@ describe('transfer pacing', () => {
   });
 
   it('keeps to the minimum while the node serves with a delayed event loop, and to its rate at all times', () => {
-    for (const [bytesPerSecond, least, most] of [
+    for (const [bytesPerSecond, minimum, maximum] of [
       [Infinity, 5_000_000, 6_000_000],
       [2_000_000, 1_900_000, 2_500_000],
     ] as const) {
@@ -78,8 +78,8 @@ describe('transfer pacing', () => {
           sent += SEGMENT_BYTES;
         }
       }
-      expect(sent / 10).toBeGreaterThan(least);
-      expect(sent / 10).toBeLessThan(most);
+      expect(sent / 10).toBeGreaterThan(minimum);
+      expect(sent / 10).toBeLessThan(maximum);
     }
   });
 

@@ -30,28 +30,28 @@ const SCENES: readonly Scene[] = [
 const COMMANDS = ['put', 'move', 'seal', 'release'] as const;
 const HALF_APPLIED = 'a release is taken out of one parity shard of two';
 
-const havingOf = (having: number, backups: number): string =>
-  `${having} of ${backups} backups have an entry that is not committed`;
+const havingOf = (having: number, replicas: number): string =>
+  `${having} of ${replicas} backups have an entry that is not committed`;
 
 /** The state of the partition at the moment of the crash. */
 function situations({ nodes }: GroupWorld): string[] {
   const [first] = nodes;
   const primary = first?.replica?.primary(POSITION);
   const state = first?.replica?.state(POSITION);
-  const backups = nodes.slice(K).flatMap(({ replica }) => replica?.state(POSITION) ?? []);
+  const replicas = nodes.slice(K).flatMap(({ replica }) => replica?.state(POSITION) ?? []);
   if (primary === undefined || state === undefined) throw new Error('the first node leads the first partition');
   const { commitIndex, lastIndex } = primary;
   const found: string[] = [];
   if (commitIndex < lastIndex) {
-    found.push(havingOf(backups.filter(({ log }) => log.lastIndex >= lastIndex).length, backups.length));
+    found.push(havingOf(replicas.filter(({ log }) => log.lastIndex >= lastIndex).length, replicas.length));
   }
   for (let index = commitIndex + 1; index <= state.log.lastIndex; index++) {
     const visitor = COMMANDS.map((command) => [command, () => found.push(command)] as const);
     visitEntry(state.log.entryAt(index)?.bytes ?? new Uint8Array(0), Object.fromEntries(visitor));
   }
   for (const { number, state: stands } of state.store.table.all()) {
-    const holding = backups.filter(({ store }) => store.table.maybe(number) !== undefined).length;
-    if (stands === 'releasing' && holding === 1 && backups.length === M) found.push(HALF_APPLIED);
+    const holding = replicas.filter(({ store }) => store.table.maybe(number) !== undefined).length;
+    if (stands === 'releasing' && holding === 1 && replicas.length === M) found.push(HALF_APPLIED);
   }
   return found;
 }
@@ -65,7 +65,7 @@ function play({ victims }: Scene, at: number): readonly string[] | undefined {
   world.writeSome(WRITES, (turns) => {
     if (turns !== at) return false;
     met = situations(world);
-    for (const shardPosition of victims) world.mishaps.crash(shardPosition);
+    for (const shardPosition of victims) world.faults.crash(shardPosition);
     expect(world.nodes.filter(({ self }) => self === undefined)).toHaveLength(victims.length);
     return true;
   });

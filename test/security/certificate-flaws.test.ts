@@ -57,21 +57,21 @@ describe('between two nodes, one of which has an expired certificate', () => {
   };
 
   /** Returns the result of a handshake from `from` to `to`. */
-  async function greet(from: Security, to: Security): Promise<unknown> {
+  async function handshake(from: Security, to: Security): Promise<unknown> {
     const server = new PeerServer(NULL_LOGGER, undefined, to.guardNodes(PROTOCOL));
     const port = await server.listen('127.0.0.1:0');
     const transport = new GrpcPeerTransport(from.dialer);
     transport.serve({ nodeIdentity: () => nodeIdentity('n1') } as Parameters<typeof transport.serve>[0]);
-    const told = await transport.hello(`127.0.0.1:${port}`, 5_000).catch(String);
+    const reported = await transport.hello(`127.0.0.1:${port}`, 5_000).catch(String);
     await server.close();
-    return told;
+    return reported;
   }
 
   test('both say which, and why', async () => {
     const [good, old] = await Promise.all([node('n1', 50), node('n2', -1)]);
-    expect(await greet(old, good)).toMatch(/ it rejects the client certificate, which has expired$/);
+    expect(await handshake(old, good)).toMatch(/ it rejects the client certificate, which has expired$/);
     expect(lines).toEqual(['a connection was refused: the certificate of n2 has expired']);
-    expect(await greet(good, old)).toMatch(/ the TLS handshake failed: its certificate has expired$/);
+    expect(await handshake(good, old)).toMatch(/ the TLS handshake failed: its certificate has expired$/);
     for (const one of [good, old]) one.close();
   });
 });

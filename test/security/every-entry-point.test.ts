@@ -88,17 +88,17 @@ describe('gRPC', () => {
   });
 
   test('an unknown password is refused', async () => {
-    const ofSomebody = new Client(address, credentials.createInsecure(), { 'grpc.enable_http_proxy': 0 });
+    const ofUser = new Client(address, credentials.createInsecure(), { 'grpc.enable_http_proxy': 0 });
     const metadata = new Metadata();
     metadata.set('authorization', `Basic ${Buffer.from('root:guess').toString('base64')}`);
     const asIs = (bytes: Buffer): Buffer => bytes;
     const code = await new Promise((resolve) =>
-      ofSomebody.makeUnaryRequest('/dcache.v1.Cluster/Status', asIs, asIs, Buffer.alloc(0), metadata, (error) =>
+      ofUser.makeUnaryRequest('/dcache.v1.Cluster/Status', asIs, asIs, Buffer.alloc(0), metadata, (error) =>
         resolve(error?.code),
       ),
     );
     expect(code).toBe(status.UNAUTHENTICATED);
-    ofSomebody.close();
+    ofUser.close();
   });
 });
 

@@ -217,12 +217,12 @@ describe('a port with certificates', () => {
     await start('clients');
     const files = { cert: join(authority.folder, 'n1.pem'), key: join(authority.folder, 'n1-key.pem') };
     expect(await ask(client({ ca: authority.caText }), port)).toBe('no -');
-    const [, standing] = sockets;
+    const [, established] = sockets;
     await authority.files('n1', { hosts: ['renewed.example.com'] });
     (nodes as NodeSecurity).readAgain();
     const renewed = client({ ca: authority.caText, serverName: 'renewed.example.com' });
     expect(await ask(renewed, port)).toBe('no -');
-    expect(standing?.destroyed).toBe(false);
+    expect(established?.destroyed).toBe(false);
 
     // If only one file of the pair has changed, the last matching pair stays in use.
     writeFileSync(files.key, (await authority.sign('n1')).key);
@@ -281,13 +281,13 @@ test('a silent client is accepted once, after a delay', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
   const socket = connect(port, '127.0.0.1');
   sockets.push(socket);
-  let said = '';
-  socket.on('data', (bytes) => (said += String(bytes)));
+  let output = '';
+  socket.on('data', (bytes) => (output += String(bytes)));
   await once(socket, 'connect');
   await waitFor('the guard has set its timer', () => vi.getTimerCount() > 0);
   await vi.advanceTimersByTimeAsync(10_000);
-  await waitFor('the client is accepted', () => said !== '');
-  expect(said).toBe('believed -');
+  await waitFor('the client is accepted', () => output !== '');
+  expect(output).toBe('believed -');
   const taken = sockets.length;
   socket.write('at last');
   await new Promise((resolve) => setImmediate(resolve));
@@ -303,16 +303,16 @@ test('resuming a TLS session does not authenticate a node', async () => {
     nodes: { by: 'secret', file: secretFile('s1', 'a secret of more than thirty-two characters') },
   });
   const port = await open(both.guardClients(PROTOCOL));
-  const connectAgain = (session?: Buffer): Promise<{ readonly said: string; readonly session: Buffer | undefined }> =>
+  const connectAgain = (session?: Buffer): Promise<{ readonly output: string; readonly session: Buffer | undefined }> =>
     new Promise((resolve) => {
       const ca = authority.caText;
       const socket = connectTls({ host: '127.0.0.1', port, ca, ...(session && { session }) });
       sockets.push(socket);
       let given: Buffer | undefined;
       socket.on('session', (next: Buffer) => (given = next));
-      socket.on('data', (bytes) => setImmediate(() => resolve({ said: String(bytes), session: given })));
+      socket.on('data', (bytes) => setImmediate(() => resolve({ output: String(bytes), session: given })));
     });
   const first = await connectAgain();
-  expect(first).toMatchObject({ said: 'no -', session: expect.any(Buffer) as Buffer });
-  expect((await connectAgain(first.session)).said).toBe('no -');
+  expect(first).toMatchObject({ output: 'no -', session: expect.any(Buffer) as Buffer });
+  expect((await connectAgain(first.session)).output).toBe('no -');
 });

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { NodeId } from '../../src/base/ids.js';
 import type { ClusterView } from '../../src/cluster/view.js';
 import { topologyOf } from '../../src/service/topology.js';
-import { applyAll, life, newMap } from '../cluster/some-maps.js';
+import { applyAll, incarnationOf, newMap } from '../cluster/some-maps.js';
 import { CLUSTER, member } from '../cluster/some-members.js';
 
 const members = [1, 2, 3].map((raftId) => ({ ...member(raftId), clientAddress: `h${raftId}:1` }));
@@ -41,7 +41,7 @@ test('in raft mode requests go to the leader', () => {
 
 test('the topology includes the number of data losses of each group', () => {
   const lost = applyAll(newMap(2, 1), [
-    { type: 'accept-loss', group: 1, epoch: 1, survivors: [life(1)], beginners: [] },
+    { type: 'accept-loss', group: 1, epoch: 1, survivors: [incarnationOf(1)], beginners: [] },
   ]);
   expect(topologyOf('ecc', { currentView: VIEW, map: lost, appliedIndex: 7 }).lossGenerations).toEqual([0, 1, 0]);
 });
@@ -61,7 +61,7 @@ test('an acting primary counts; a missing primary or an unknown address is empty
   const groups = map.groups.map((group) => ({
     ...group,
     inSync: group.inSync.filter(({ nodeId }) => nodeId !== 'n1'),
-    acting: group.id === 0 ? [life(3).nodeId, null] : group.acting,
+    acting: group.id === 0 ? [incarnationOf(3).nodeId, null] : group.acting,
   }));
   const currentView = { ...VIEW, members: members.slice(0, 2) };
   const { primaries } = topologyOf('ecc', { currentView, map: { ...map, groups }, appliedIndex: 7 });

@@ -8,15 +8,15 @@ export type Step = (control: ControlActor) => Promise<void>;
 /** Rejects with the leader's error, or because there is no leader. */
 export function atLeader(world: World, step: Step): Promise<void> {
   return new Promise((resolve, reject) => {
-    const life = world.leader()?.life;
-    if (life === undefined) {
+    const proc = world.leader()?.proc;
+    if (proc === undefined) {
       reject(new DcacheError('NO_LEADER', 'nobody leads'));
       return;
     }
-    const forgetEnd = life.controlThread.whenEnded(() => reject(new DcacheError('OUTCOME_UNKNOWN', 'it ended')));
-    life.controlThread.post(() => {
+    const forgetEnd = proc.controlThread.whenEnded(() => reject(new DcacheError('OUTCOME_UNKNOWN', 'it ended')));
+    proc.controlThread.post(() => {
       try {
-        step(life.control).then(resolve, reject).finally(forgetEnd);
+        step(proc.control).then(resolve, reject).finally(forgetEnd);
       } catch (error) {
         reject(asDcacheError(error));
       }

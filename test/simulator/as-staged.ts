@@ -20,6 +20,6 @@ export function asStaged(request: ScriptedTransaction): ScriptedTransaction {
 
 /** Works like `asStaged` if the request is a program and the cluster can stage it. */
 export function maybeStaged(world: World, request: KvRequest): KvRequest {
-  const { stagedBatches } = featuresOf(appliedVersion(world.leader()?.life?.view));
+  const { stagedBatches } = featuresOf(appliedVersion(world.leader()?.proc?.view));
   return stagedBatches && world.parameters.store === 'segments' && isScripted(request) ? asStaged(request) : request;
 }

@@ -27,8 +27,8 @@ import type { World } from './world.js';
 const FIRST_PAUSE_MS = 20;
 const LONGEST_PAUSE_MS = 250;
 const FILLING_RETRIES = 30;
-const ABSOLUTE_LIFE_MS = 600_000;
-const POLLED_LIFE_MS = 60;
+const ABSOLUTE_TTL_MS = 600_000;
+const POLLED_TTL_MS = 60;
 const MAX_POLLS = 200;
 
 export type ClientOutcome = 'done' | 'not-done' | 'unknown';
@@ -43,7 +43,7 @@ export class SimClient {
   private readonly sender: RequestSender;
   private readonly workload: Workload;
   private readonly seen = new Map<string, number>();
-  private readonly bond = new FirstCluster();
+  private readonly pin = new FirstCluster();
   /** The node addresses that it knows, and the one that it uses. */
   private readonly endpoints = new Set<string>();
   private endpoint: number;
@@ -62,7 +62,7 @@ export class SimClient {
       clockRate: 1,
       onDefect: (error) => world.onDefect(this.host, error),
     });
-    this.sender = new RequestSender(world, { host: this.host, thread: this.thread }, this.prng.fork(), this.bond);
+    this.sender = new RequestSender(world, { host: this.host, thread: this.thread }, this.prng.fork(), this.pin);
     this.workload = new Workload(this.host, world.parameters.workload, this.prng.fork());
     this.endpoint = this.prng.below(world.nodes.length);
     const { keys, clients, filledFirst, maxOperations } = world.parameters.workload;
@@ -131,7 +131,7 @@ export class SimClient {
     const request = this.workload.shortLived();
     const written = await this.tryUntilDone(request, maxRetries);
     if (written instanceof DcacheError) return; // it may not fit in memory
-    const onFound = expiry.startLife(`the last key of ${this.host}`, request.lifetime.ttlMs, time.nowMs);
+    const onFound = expiry.startTtl(`the last key of ${this.host}`, request.lifetime.ttlMs, time.nowMs);
     while (invariants.violation === undefined) {
       const askedMs = time.nowMs;
       const reply = await this.tryUntilDone({ type: 'get', key: request.key }, maxRetries);
@@ -151,7 +151,7 @@ export class SimClient {
     const { expiry, parameters } = this.world;
     if (parameters.workload.scriptsPercent === 0) return;
     const key = Buffer.from(`polled ${mayWrite}`).slice();
-    const lifetime = { type: 'ttl', ttlMs: POLLED_LIFE_MS } as const;
+    const lifetime = { type: 'ttl', ttlMs: POLLED_TTL_MS } as const;
     const written = await this.tryUntilDone({ ...this.workload.shortLived(), key, lifetime }, maxRetries);
     if (written instanceof DcacheError || written.type !== 'set') return; // There may be no memory for it.
     const [name, get] = [key.toString(), { type: 'get', key }] as const;
@@ -174,23 +174,23 @@ export class SimClient {
   async checkAbsoluteTime(maxRetries: number): Promise<void> {
     const { expiry, time, nodes, reach } = this.world;
     // A cluster that bootstrapped only after the faults were healed logs no clock offsets until its version has risen.
-    const isTooOld = ({ life }: SimNode): boolean =>
-      life?.view?.role === 'leader' && !featuresOf(life.view.clusterVersion).clockOffset;
+    const isTooOld = ({ proc }: SimNode): boolean =>
+      proc?.view?.role === 'leader' && !featuresOf(proc.view.clusterVersion).clockOffset;
     while (nodes.some(isTooOld)) await this.pause(LONGEST_PAUSE_MS);
     // Few runs would otherwise end with a large offset in the log of this very key.
     if (this.words.chance(1, 2)) {
-      for (const { clock } of nodes) clock.jump(2 * ABSOLUTE_LIFE_MS);
+      for (const { clock } of nodes) clock.jump(2 * ABSOLUTE_TTL_MS);
       await this.tryUntilDone(this.workload.shortLived(), maxRetries);
     }
     for (const { clock } of nodes) clock.correct();
     const correctedAtMs = time.nowMs;
-    const atMs = trueWallMs(time) + ABSOLUTE_LIFE_MS;
+    const atMs = trueWallMs(time) + ABSOLUTE_TTL_MS;
     const request = { ...this.workload.shortLived(), lifetime: { type: 'until', atMs } } as const;
     const written = await this.tryUntilDone(rephrase(request, this.words).request, maxRetries);
     if (written instanceof DcacheError || written.type === 'rejected') return; // There may be no memory for it.
     const check = (what: string, errorMs: number): void =>
       expiry.onAbsoluteTime(what, errorMs, time.nowMs - correctedAtMs);
-    if (written.type === 'set' && written.version === 0) check('a key that expired at once', ABSOLUTE_LIFE_MS);
+    if (written.type === 'set' && written.version === 0) check('a key that expired at once', ABSOLUTE_TTL_MS);
     const reply = await this.tryUntilDone({ type: 'inspect', key: request.key }, maxRetries);
     if (reply instanceof DcacheError || reply.type !== 'inspect' || !reply.found) return; // It may have been evicted.
     check('the TTL', (reply.ttlMs ?? Infinity) - (atMs - trueWallMs(time)));
@@ -335,7 +335,7 @@ export class SimClient {
   /** Adds the new addresses of moved nodes. It keeps the old ones, where another cluster may be by now. */
   private nextAddress(): string {
     // The first node that replies identifies the cluster, so until then the client asks its own nodes.
-    if (this.bond.id === '') this.endpoints.clear();
+    if (this.pin.id === '') this.endpoints.clear();
     for (const { clientAddress } of this.world.nodes) this.endpoints.add(clientAddress);
     const address = [...this.endpoints][this.endpoint % this.endpoints.size];
     assert(address !== undefined, 'a cluster has a node');

@@ -4,7 +4,7 @@ import { checkLinearizability, type CheckReport } from '../checker/check.js';
 import { kvModel, type KvInput, type KvResult, type KvState } from '../checker/kv-model.js';
 import { SimClient } from './client.js';
 import { NearReader } from './ecc/near-readers.js';
-import { Mishaps } from './mishaps.js';
+import { FaultInjector } from './mishaps.js';
 import { recover, type Recovery } from './recovery.js';
 import { UserChanges } from './user-changes.js';
 import type { World } from './world.js';
@@ -23,7 +23,7 @@ export class SimCluster {
   readonly world: World;
   readonly clients: readonly SimClient[];
   private readonly nearReaders: readonly NearReader[];
-  private readonly mishaps: Mishaps;
+  private readonly injector: FaultInjector;
   private readonly userChanges: UserChanges;
   private recovery: Recovery | undefined;
 
@@ -32,7 +32,7 @@ export class SimCluster {
     this.world = world;
     const { clients } = world.parameters.workload;
     this.clients = Array.from({ length: clients }, (_, i) => new SimClient(world, firstClient + i));
-    this.mishaps = new Mishaps(world);
+    this.injector = new FaultInjector(world);
     this.userChanges = new UserChanges(world);
     const length = world.parameters.ecc === undefined ? 0 : world.parameters.workload.nearReaders;
     this.nearReaders = Array.from({ length }, (_, i) => new NearReader(world, i, world.prng.fork()));
@@ -43,14 +43,14 @@ export class SimCluster {
     for (const client of [...this.clients, ...this.nearReaders]) client.start();
     this.world.queue.start();
     this.world.transactions.start();
-    this.mishaps.start();
+    this.injector.start();
     this.userChanges.start();
     this.world.discovery.startFailovers();
   }
 
   /** Heals all faults. The cluster must then recover. */
   heal(): void {
-    this.mishaps.healEverything();
+    this.injector.healEverything();
     this.userChanges.stop();
     this.world.discovery.stopFailovers();
     for (const reader of this.nearReaders) reader.stop();

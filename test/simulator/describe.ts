@@ -24,20 +24,20 @@ function describeVerdict(verdict: Verdict): string {
   }
 }
 
-/** "5 mishaps, 3 nodes, 2 clients, ..." */
-export function describeSize({ strikes, nodes, workload, safetyMs }: Parameters): string {
+/** "5 faults, 3 nodes, 2 clients, ..." */
+export function describeSize({ schedule, nodes, workload, safetyMs }: Parameters): string {
   const { clients, keys, maxOperations } = workload;
   const operations = maxOperations === Infinity ? '' : `, ${maxOperations} operations each`;
-  return `${strikes.length} mishaps, ${nodes} nodes, ${clients} clients, ${keys} keys${operations}, healed at ${safetyMs} ms`;
+  return `${schedule.length} faults, ${nodes} nodes, ${clients} clients, ${keys} keys${operations}, healed at ${safetyMs} ms`;
 }
 
 /** Describes the drawn faults of the run, and the final violation. */
 export function describeSchedule({ parameters, verdict }: RunReport): string {
-  const { ecc, strikes } = parameters;
+  const { ecc, schedule } = parameters;
   const code = ecc === undefined ? '' : `RS(${ecc.code.k},${ecc.code.m}), `;
   return [
     `  ${code}${describeSize(parameters)}`,
-    ...strikes.map(({ atMs, fault, victim }) => {
+    ...schedule.map(({ atMs, fault, victim }) => {
       const whom = victim === 'leader' ? 'the leader' : `n${victim + 1}`;
       return `  ${String(atMs).padStart(6)} ms  ${fault.padEnd(34)}${whom}`;
     }),

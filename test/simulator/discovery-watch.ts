@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Prng } from '../../src/base/prng.js';
 import { type Directory, isOlder } from '../../src/cluster/discovery/directory.js';
 import { type DiscoveryView, resolveMasters } from '../../src/cluster/discovery/discovery-view.js';
-import type { Life } from './life.js';
+import type { SimProcess } from './life.js';
 import type { Reach } from './reach.js';
 import type { VirtualTime } from './virtual-time.js';
 
@@ -21,7 +21,7 @@ export interface DiscoveryWatchDeps {
 }
 
 interface NodeState {
-  readonly life: Life;
+  readonly proc: SimProcess;
   view?: DiscoveryView;
   /** The last directory that the node had, even if it has expired since. */
   newest?: Directory;
@@ -50,8 +50,8 @@ export class DiscoveryWatch {
     this.isStopped = true;
   }
 
-  onLife(life: Life): void {
-    this.nodes.set(life.host, { life });
+  onProcess(proc: SimProcess): void {
+    this.nodes.set(proc.host, { proc });
   }
 
   onEnded(host: string): void {
@@ -78,15 +78,15 @@ export class DiscoveryWatch {
   /** Returns undefined once every node counts as up, and all resolve each name to the same running process. */
   disagreement(): string | undefined {
     const nodes = [...this.nodes.values()];
-    const runIds = nodes.map(({ life }) => life.nodeReport.runId);
+    const runIds = nodes.map(({ proc }) => proc.nodeReport.runId);
     const answers = new Set<string>();
-    for (const { life, view } of nodes) {
+    for (const { proc, view } of nodes) {
       const up = view?.directory?.nodes.filter(({ isUp }) => isUp).map(({ runId }) => runId) ?? [];
       if (view === undefined || runIds.some((runId) => !up.includes(runId))) {
-        return `the directory of ${life.host} lacks a running node`;
+        return `the directory of ${proc.host} lacks a running node`;
       }
-      const named = resolveMasters(view, life.host, life.nodeReport).map((master) => master?.node.runId ?? '');
-      if (named.some((runId) => !runIds.includes(runId))) return `${life.host} names a node that does not run`;
+      const named = resolveMasters(view, proc.host, proc.nodeReport).map((master) => master?.node.runId ?? '');
+      if (named.some((runId) => !runIds.includes(runId))) return `${proc.host} names a node that does not run`;
       answers.add(named.join());
     }
     return answers.size > 1 ? 'the nodes name different masters' : undefined;
@@ -110,11 +110,11 @@ export class DiscoveryWatch {
   private requestFailover(): void {
     if (this.nodes.size === 0) return;
     const { prng } = this.deps;
-    const { life, view } = prng.pick([...this.nodes.values()]);
+    const { proc, view } = prng.pick([...this.nodes.values()]);
     const names = view?.directory?.names ?? [];
     const index = prng.below(2);
     const epoch = names[index]?.epoch;
-    if (epoch !== undefined) life.controlThread.post(() => life.control.requestFailover({ index, epoch }));
+    if (epoch !== undefined) proc.controlThread.post(() => proc.control.requestFailover({ index, epoch }));
   }
 }
 

@@ -31,7 +31,7 @@ export class ExpiryWatch {
    * Records a write with that TTL at `nowMs`, after all faults have healed. Returns a function that checks the start
    * time of a read that found the key.
    */
-  startLife(key: string, ttlMs: number, nowMs: number): (askedMs: number) => void {
+  startTtl(key: string, ttlMs: number, nowMs: number): (askedMs: number) => void {
     const overMs = nowMs + ttlMs / SLOWEST_PACE + ELECTIONS_MS;
     return (askedMs) => {
       if (askedMs <= overMs) return;

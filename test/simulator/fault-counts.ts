@@ -40,7 +40,7 @@ const MEMORY_FAULTS = ['bit flipped in a parity shard', 'bit flipped in a segmen
 export const MEMORY_SHORT = 'node short of memory';
 const FAULTS_OF_SEVERAL = ['several nodes crashed', 'several nodes paused'] as const;
 
-/** It strikes once in a run, in some runs (scenario/ecc-parameters.ts). */
+/** It occurs once in a run, in some runs (scenario/ecc-parameters.ts). */
 export const FAULT_BEYOND_PROMISE = 'more lost than is promised';
 
 /** All nodes of a zone at once, in runs that have zones (scenario/ecc-parameters.ts). */
@@ -107,7 +107,7 @@ const NOT_SCHEDULED: readonly FaultKind[] = [
 ];
 
 /** Returns the kinds of a mode that the schedule of a run injects. */
-export function strikesOf(mode: Mode): readonly FaultKind[] {
+export function scheduledKindsOf(mode: Mode): readonly FaultKind[] {
   return faultsOf(mode).filter((kind) => !NOT_SCHEDULED.includes(kind));
 }
 
@@ -131,9 +131,9 @@ export const WIDE: readonly FaultKind[] = ['network split in two', 'link cut one
 
 /** The focus of an ecc mode run: lost memory, stalled nodes, or both. */
 export const TROUBLES = ['losses', 'disturbances', 'both'] as const;
-export type Trouble = (typeof TROUBLES)[number];
+export type FaultFocus = (typeof TROUBLES)[number];
 
-export function isOfTrouble(fault: FaultKind, trouble: Trouble): boolean {
+export function hasFocus(fault: FaultKind, trouble: FaultFocus): boolean {
   if (trouble === 'both' || HARMLESS.includes(fault)) return true;
   return (LOSING.includes(fault) || DOOMING.includes(fault)) === (trouble === 'losses');
 }

@@ -38,7 +38,7 @@ import { NodeSettings } from '../../src/node/node-settings.js';
 /** The time that an exiting process gives its sockets to flush. */
 const LAST_ANSWERS_MS = 5;
 
-export interface LifeWorld extends PeerWorld, RequestWorld {
+export interface ProcessWorld extends PeerWorld, RequestWorld {
   /** The identity of its cluster. */
   readonly name: string;
   readonly parameters: Parameters;
@@ -47,12 +47,12 @@ export interface LifeWorld extends PeerWorld, RequestWorld {
   readonly logger: Logger;
   readonly mode: SimMode;
   onEvent(host: string, event: ControlEvent): void;
-  onLife(life: Life): void;
+  onProcess(proc: SimProcess): void;
   /** Called when the incarnation ends. */
   onEnded(host: string): void;
 }
 
-export interface LifeOptions {
+export interface ProcessOptions {
   readonly host: string;
   readonly nodeIdentity: NodeIdentity;
   readonly founders: readonly Founder[];
@@ -70,7 +70,7 @@ export interface LifeOptions {
 
 const BEAT_MS = 100;
 
-export class Life implements PeerListener {
+export class SimProcess implements PeerListener {
   readonly host: string;
   readonly cluster: string;
   readonly disk: SimDisk;
@@ -90,7 +90,7 @@ export class Life implements PeerListener {
   private readonly service: RpcServer;
   /** The view of the main thread. */
   view: ClusterView | undefined;
-  private readonly world: LifeWorld;
+  private readonly world: ProcessWorld;
   private readonly toControl: Hop;
   private readonly toData: Hop;
   private events: ControlEvent[] = [];
@@ -99,7 +99,7 @@ export class Life implements PeerListener {
   /** Grows while the main thread runs. */
   private pulse = 0;
 
-  constructor(world: LifeWorld, options: LifeOptions) {
+  constructor(world: ProcessWorld, options: ProcessOptions) {
     const { host, nodeIdentity, disk, clockRate, prng, clock, memoryRules } = options;
     const { time, parameters } = world;
     const own = { memoryRules, compression: NO_COMPRESSION, cgroup: undefined, ecc: undefined };
@@ -143,7 +143,7 @@ export class Life implements PeerListener {
       watch: this.watch,
       clusterId: () => this.view?.clusterId ?? '',
       submit: (requests, onTaken) => this.submit(requests, onTaken),
-      tellControl: (task) => this.toControl.send(() => task(this.control)),
+      sendToControl: (task) => this.toControl.send(() => task(this.control)),
       onDefect,
     });
     this.plane = plane;
@@ -175,7 +175,7 @@ export class Life implements PeerListener {
     );
     this.transport.serve(this.control);
     this.beat();
-    world.onLife(this);
+    world.onProcess(this);
   }
 
   get topology(): TopologyUpdates {

@@ -17,7 +17,7 @@ const REMEMBERED = 12;
 interface Miss {
   readonly key: number;
   readonly name: string;
-  readonly toldAt: number;
+  readonly repliedAt: number;
 }
 
 /** A request, and the function that takes its reply. */
@@ -52,7 +52,7 @@ export class MakerWatch {
       request: { type: 'get', key: nameOf(key), notesMiss: true },
       onReply: (reply) => {
         if (reply.type !== 'get' || reply.miss === undefined) return;
-        this.misses.push({ key, name: reply.miss, toldAt: ++this.now });
+        this.misses.push({ key, name: reply.miss, repliedAt: ++this.now });
         if (this.misses.length > REMEMBERED) this.misses.shift();
       },
     };
@@ -66,9 +66,9 @@ export class MakerWatch {
     };
   }
 
-  private store({ key, name, toldAt }: Miss): Making {
+  private store({ key, name, repliedAt }: Miss): Making {
     const askedAt = ++this.now;
-    const isLate = (this.written.get(key) ?? 0) > toldAt;
+    const isLate = (this.written.get(key) ?? 0) > repliedAt;
     const condition = { type: 'absent', miss: name } as const;
     const value = Buffer.from(`made after ${name}`).slice();
     return {

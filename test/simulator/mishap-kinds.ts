@@ -6,7 +6,7 @@ import type { SimNode } from './node.js';
 import { readmit } from './readmission.js';
 import type { World } from './world.js';
 
-export interface MishapContext {
+export interface FaultContext {
   readonly world: World;
   /** The random stream of this fault. */
   readonly prng: Prng;
@@ -16,30 +16,30 @@ export interface MishapContext {
   startLater(node: SimNode): void;
 }
 
-export interface Mishap {
+export interface Fault {
   readonly fault: FaultKind;
   /** With `when it happens`, the code that triggers the fault counts it. A crash in a write needs a write. */
   readonly counted: 'here' | 'when it happens';
   /** Returns false if the fault cannot affect that victim now. */
-  strike(context: MishapContext, victim: SimNode): boolean;
+  inject(context: FaultContext, victim: SimNode): boolean;
 }
 
-const mishap = (fault: FaultKind, strike: Mishap['strike']): Mishap => ({ fault, counted: 'here', strike });
+const fault = (fault: FaultKind, inject: Fault['inject']): Fault => ({ fault, counted: 'here', inject });
 
-export const MISHAPS: readonly Mishap[] = [
-  mishap('connection broken', ({ prng }, { life }) => life?.transport.breakOne(prng) ?? false),
-  mishap('network split in two', (context) => {
+export const FAULTS: readonly Fault[] = [
+  fault('connection broken', ({ prng }, { proc }) => proc?.transport.breakOne(prng) ?? false),
+  fault('network split in two', (context) => {
     const hosts = allHosts(context.world);
     const side = hosts.filter(() => context.prng.chance(1, 2));
     return cutForAWhile(context, between(side, hosts));
   }),
-  mishap('link cut one way', (context, victim) => {
+  fault('link cut one way', (context, victim) => {
     const other = context.prng.pick(context.world.nodes);
     const toVictim = context.prng.chance(1, 2);
     if (other === victim) return false;
     return cutForAWhile(context, [toVictim ? [other.host, victim.host] : [victim.host, other.host]]);
   }),
-  mishap('node cut off', (context, victim) => {
+  fault('node cut off', (context, victim) => {
     const others = context.world.nodes.filter((node) => node !== victim).map(({ host }) => host);
     const directions = between([victim.host], [...others, victim.host]);
     const way = context.prng.below(3);
@@ -49,7 +49,7 @@ export const MISHAPS: readonly Mishap[] = [
       directions.filter(([from]) => (from === victim.host) === (way === 1)),
     );
   }),
-  mishap('links of a node stalled', (context, victim) => {
+  fault('links of a node stalled', (context, victim) => {
     const { network, nodes } = context.world;
     const directions = between(
       [victim.host],
@@ -61,15 +61,15 @@ export const MISHAPS: readonly Mishap[] = [
     });
     return directions.length > 0;
   }),
-  mishap('node crashed', (context, victim) => {
-    if (victim.life === undefined) return false;
+  fault('node crashed', (context, victim) => {
+    if (victim.proc === undefined) return false;
     victim.crash();
     context.startLater(victim);
     return true;
   }),
-  { fault: 'crashed before a write', counted: 'when it happens', strike: (...args) => crashInWrite(...args, 'before') },
-  { fault: 'crashed after a write', counted: 'when it happens', strike: (...args) => crashInWrite(...args, 'after') },
-  mishap('all nodes crashed', (context) => {
+  { fault: 'crashed before a write', counted: 'when it happens', inject: (...args) => crashInWrite(...args, 'before') },
+  { fault: 'crashed after a write', counted: 'when it happens', inject: (...args) => crashInWrite(...args, 'after') },
+  fault('all nodes crashed', (context) => {
     if (!context.prng.chance(1, 3)) return false;
     for (const node of context.world.nodes) {
       node.crash();
@@ -77,25 +77,25 @@ export const MISHAPS: readonly Mishap[] = [
     }
     return true;
   }),
-  mishap('node stopped cleanly', (context, victim) => {
-    const { life } = victim;
-    if (life === undefined) return false;
+  fault('node stopped cleanly', (context, victim) => {
+    const { proc } = victim;
+    if (proc === undefined) return false;
     victim.stop(() => context.startLater(victim));
     return true;
   }),
-  mishap('planned restart', (context, victim) => {
-    if (victim.life === undefined) return false;
+  fault('planned restart', (context, victim) => {
+    if (victim.proc === undefined) return false;
     victim.leave(() => victim.start());
     return true;
   }),
-  mishap('disk lost', (context, victim) => {
+  fault('disk lost', (context, victim) => {
     if (!mayLoseDisk(context.world, victim) || victim.beingReplaced) return false;
     victim.crash();
     victim.loseDisk();
     context.startLater(victim);
     return true;
   }),
-  mishap('node removed and admitted again', ({ world }, victim) => {
+  fault('node removed and admitted again', ({ world }, victim) => {
     if (!mayLoseDisk(world, victim) || victim.beingReplaced) return false;
     victim.beingReplaced = true;
     victim.hasBeenTakenOut = true;
@@ -104,15 +104,15 @@ export const MISHAPS: readonly Mishap[] = [
     });
     return true;
   }),
-  mishap('disk slow', (context, victim) => {
+  fault('disk slow', (context, victim) => {
     victim.disk.slowDown(context.prng.between(5, 100));
     context.endLater(() => victim.disk.recover());
     return true;
   }),
-  mishap('node paused', (context, victim) => pause(context, victim, 'both')),
-  mishap('main thread paused', (context, victim) => pause(context, victim, 'data')),
-  mishap('control thread paused', (context, victim) => pause(context, victim, 'control')),
-  mishap('clock jumped', ({ prng, world }, victim) => {
+  fault('node paused', (context, victim) => pause(context, victim, 'both')),
+  fault('main thread paused', (context, victim) => pause(context, victim, 'data')),
+  fault('control thread paused', (context, victim) => pause(context, victim, 'control')),
+  fault('clock jumped', ({ prng, world }, victim) => {
     const { maxClockJumpMs, maxDurationMs } = world.parameters.faults;
     const byMs = prng.between(-maxClockJumpMs, maxClockJumpMs);
     victim.clock.jump(byMs);
@@ -120,10 +120,10 @@ export const MISHAPS: readonly Mishap[] = [
     if (prng.chance(1, 2)) world.time.after(prng.between(1, maxDurationMs), () => victim.clock.jump(-byMs));
     return true;
   }),
-  mishap('leader moved on request', ({ world }) => {
-    const life = world.leader()?.life;
-    if (life === undefined) return false;
-    life.controlThread.post(() => life.control.handOverLeadership());
+  fault('leader moved on request', ({ world }) => {
+    const proc = world.leader()?.proc;
+    if (proc === undefined) return false;
+    proc.controlThread.post(() => proc.control.handOverLeadership());
     return true;
   }),
 ];
@@ -147,28 +147,28 @@ function between(side: readonly string[], hosts: readonly string[]): Direction[]
   );
 }
 
-function cutForAWhile(context: MishapContext, directions: readonly Direction[]): boolean {
+function cutForAWhile(context: FaultContext, directions: readonly Direction[]): boolean {
   if (directions.length === 0) return false;
   const { network } = context.world;
   for (const [from, to] of directions) network.cut(from, to);
   context.endLater(() => {
-    for (const [from, to] of directions) network.mend(from, to);
+    for (const [from, to] of directions) network.restore(from, to);
   });
   return true;
 }
 
-function crashInWrite(context: MishapContext, victim: SimNode, moment: 'before' | 'after'): boolean {
-  if (victim.life === undefined) return false;
+function crashInWrite(context: FaultContext, victim: SimNode, moment: 'before' | 'after'): boolean {
+  if (victim.proc === undefined) return false;
   victim.disk.crashInNextWrite(moment, () => context.startLater(victim));
   return true;
 }
 
-export function pause(context: MishapContext, { life }: SimNode, threads: 'both' | 'data' | 'control'): boolean {
-  if (life === undefined) return false;
-  if (threads !== 'control') life.dataThread.pause();
-  if (threads !== 'data') life.controlThread.pause();
-  if (threads === 'both' && context.world.parameters.ecc?.clocksStandStill === true) life.machine.stop();
-  context.endLater(() => life.resume());
+export function pause(context: FaultContext, { proc }: SimNode, threads: 'both' | 'data' | 'control'): boolean {
+  if (proc === undefined) return false;
+  if (threads !== 'control') proc.dataThread.pause();
+  if (threads !== 'data') proc.controlThread.pause();
+  if (threads === 'both' && context.world.parameters.ecc?.clocksStandStill === true) proc.machine.stop();
+  context.endLater(() => proc.resume());
   return true;
 }
 
@@ -183,16 +183,16 @@ function mayLoseDisk(world: World, victim: SimNode): boolean {
     const identity = disk.identity();
     if (identity?.clusterId !== undefined) intact.add(identity.raftId);
   }
-  const leader = world.leader()?.life?.control.status();
+  const leader = world.leader()?.proc?.control.status();
   if (leader === undefined) return false;
   const missing = world.nodes.filter(
     ({ disk, beingReplaced }) => beingReplaced || !leader.confState.voters.includes(disk.identity()?.raftId ?? 0),
   );
   // With so many nodes wiped, they could bootstrap a new cluster.
   if (missing.length + 1 > Math.floor((world.nodes.length - 1) / 2)) return false;
-  return world.nodes.every(({ life }) => {
-    const status = life?.control.status();
-    if (status === undefined) return life === undefined;
+  return world.nodes.every(({ proc }) => {
+    const status = proc?.control.status();
+    if (status === undefined) return proc === undefined;
     const { voters, votersOutgoing } = status.confState;
     return [voters, votersOutgoing].every((half) => {
       const kept = half.filter((raftId) => intact.has(raftId)).length;

@@ -7,26 +7,26 @@ import { assert } from '../../src/base/assert.js';
 import { Prng } from '../../src/base/prng.js';
 import type { FaultKind } from './fault-counts.js';
 import type { SimNode } from './node.js';
-import type { Mishap, MishapContext } from './mishap-kinds.js';
-import type { Strike } from './scenario/fault-parameters.js';
+import type { Fault, FaultContext } from './mishap-kinds.js';
+import type { ScheduledFault } from './scenario/fault-parameters.js';
 import type { World } from './world.js';
 
-export class Mishaps {
+export class FaultInjector {
   private readonly world: World;
-  private readonly kinds: ReadonlyMap<FaultKind, Mishap>;
+  private readonly kinds: ReadonlyMap<FaultKind, Fault>;
   private healed = false;
 
   constructor(world: World) {
     this.world = world;
-    this.kinds = new Map(world.mode.mishaps.map((mishap) => [mishap.fault, mishap]));
+    this.kinds = new Map(world.mode.faultKinds.map((faultKind) => [faultKind.fault, faultKind]));
   }
 
   /** Starts injecting faults. */
   start(): void {
     const { parameters, time } = this.world;
-    for (const strike of parameters.strikes) {
-      time.at(strike.atMs, () => {
-        if (!this.healed) this.strike(strike);
+    for (const scheduled of parameters.schedule) {
+      time.at(scheduled.atMs, () => {
+        if (!this.healed) this.inject(scheduled);
       });
     }
   }
@@ -41,23 +41,23 @@ export class Mishaps {
     world.mode.onHealed();
     for (const node of world.nodes) {
       node.disk.recover();
-      node.life?.resume();
+      node.proc?.resume();
       node.start();
     }
   }
 
-  private strike({ fault, victim: chosen, seed }: Strike): void {
+  private inject({ fault, victim: chosen, seed }: ScheduledFault): void {
     const { world } = this;
-    const mishap = this.kinds.get(fault);
-    assert(mishap !== undefined, `the mode has a mishap "${fault}"`);
+    const faultKind = this.kinds.get(fault);
+    assert(faultKind !== undefined, `the mode has a fault "${fault}"`);
     const prng = new Prng(seed);
     const victim = (chosen === 'leader' ? world.leader() : world.nodes[chosen]) ?? prng.pick(world.nodes);
-    if (!mishap.strike(this.contextOf(prng), victim)) return;
+    if (!faultKind.inject(this.contextOf(prng), victim)) return;
     world.trace.record(world.time.nowMs, victim.host, 'mishap', fault);
-    if (mishap.counted !== 'when it happens') world.faults.add(fault);
+    if (faultKind.counted !== 'when it happens') world.faults.add(fault);
   }
 
-  private contextOf(prng: Prng): MishapContext {
+  private contextOf(prng: Prng): FaultContext {
     const { world } = this;
     const endLater = (end: () => void): void => {
       world.time.after(prng.between(1, world.parameters.faults.maxDurationMs), () => {

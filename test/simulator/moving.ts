@@ -16,7 +16,7 @@ export function maybeMove(world: World, node: SimNode, prng: Prng): void {
   const others = world.nodes.filter((other) => other !== node);
   // A joining node contacts only its configured addresses.
   if (!others.every(hasPlace)) return;
-  const down = others.filter(({ life }) => life === undefined);
+  const down = others.filter(({ proc }) => proc === undefined);
   if (down.length > 0 && hasPlace(node) && prng.chance(1, 2)) node.changePlaces(prng.pick(down));
   else node.move(machines.vacant(world.name, prng));
   trace.record(time.nowMs, node.host, 'has moved', node.controlAddress);

@@ -6,14 +6,14 @@
 import type { Logger } from '../../src/base/log.js';
 import { NO_CAP } from '../../src/store/reclaim/memory-cap.js';
 import type { Parameters } from './scenario/parameters.js';
-import type { Strike } from './scenario/fault-parameters.js';
+import type { ScheduledFault } from './scenario/fault-parameters.js';
 import { SimCluster } from './cluster.js';
 import { Trace } from './trace.js';
 import { World } from './world.js';
 
 /** A new cluster is founded when a node of the first has moved away, but not before this time. */
 const FOUNDED_FROM_MS = 800;
-const LOOK_EVERY_MS = 50;
+const POLL_INTERVAL_MS = 50;
 /** How often one of its nodes is restarted, and moves. */
 const RESTART_EVERY_MS = 500;
 const NAME = 'its neighbour';
@@ -46,25 +46,25 @@ export function expectNeighbour(first: World, deps: NeighbourDeps): void {
     deps.onBegun(neighbour);
     neighbour.start();
   };
-  const look = (): void => {
+  const check = (): void => {
     if (time.nowMs >= parameters.safetyMs) return;
     if (machines.hasVacantOfOthers(NAME)) begin();
-    else time.after(LOOK_EVERY_MS, look);
+    else time.after(POLL_INTERVAL_MS, check);
   };
   if (parameters.addresses.neighbour === 'moves in') begin();
-  if (parameters.addresses.neighbour === 'founded') time.at(FOUNDED_FROM_MS, look);
+  if (parameters.addresses.neighbour === 'founded') time.at(FOUNDED_FROM_MS, check);
 }
 
 /** The neighbour is small and has no faults, except that its nodes restart in turn and move to vacated machines. */
 function parametersOf(parameters: Parameters): Parameters {
   const { workload, ecc, safetyMs, nodes, addresses } = parameters;
-  const strikes: Strike[] = [];
+  const schedule: ScheduledFault[] = [];
   for (let atMs = RESTART_EVERY_MS; addresses.neighbour === 'moves in' && atMs < safetyMs; atMs += RESTART_EVERY_MS) {
-    strikes.push({ atMs, fault: 'planned restart', victim: strikes.length % nodes, seed: strikes.length });
+    schedule.push({ atMs, fault: 'planned restart', victim: schedule.length % nodes, seed: schedule.length });
   }
   return {
     ...parameters,
-    strikes,
+    schedule,
     addresses: { movingPercent: 100, neighbour: 'none' },
     memoryRules: [NO_CAP],
     workload: {

@@ -36,7 +36,7 @@ export class Network {
   }
 
   /** Removes one cut. */
-  mend(from: string, to: string): void {
+  restore(from: string, to: string): void {
     const direction = `${from}>${to}`;
     const cuts = this.cuts.get(direction) ?? 0;
     if (cuts > 1) this.cuts.set(direction, cuts - 1);
@@ -91,7 +91,7 @@ export class Network {
     this.cutsAlone.add(`${from}>${to}`);
   }
 
-  mendAlone(from: string, to: string): void {
+  restoreAlone(from: string, to: string): void {
     this.cutsAlone.delete(`${from}>${to}`);
   }
 

@@ -10,7 +10,7 @@ import { foundersDigest, PEER_PROTOCOL, type Founder } from '../../src/cluster/m
 import { WallClock } from './clock.js';
 import type { SimDisk } from './disk.js';
 import { locationOf } from './ecc/sim-locations.js';
-import { Life, type LifeWorld } from './life.js';
+import { SimProcess, type ProcessWorld } from './life.js';
 import type { Machine } from './machines.js';
 
 /** How long a stopping process may keep serving. */
@@ -34,15 +34,15 @@ export class SimNode {
   beingReplaced = false;
   /** Whether an administrator has ever started to. */
   hasBeenTakenOut = false;
-  private readonly world: LifeWorld;
+  private readonly world: ProcessWorld;
   private readonly options: NodeOptions;
   private machine: Machine;
   private hasMoved = false;
   private readonly clockRate: number;
   private currentDisk: SimDisk;
-  private currentLife: Life | undefined;
+  private currentProcess: SimProcess | undefined;
 
-  constructor(world: LifeWorld, options: NodeOptions) {
+  constructor(world: ProcessWorld, options: NodeOptions) {
     const { driftPercent } = world.parameters.faults;
     const { prng } = options;
     const drawRate = (): number => 1 + prng.between(-driftPercent * 100, driftPercent * 100) / 10_000;
@@ -64,8 +64,8 @@ export class SimNode {
     return this.machine.addresses.clientListen;
   }
 
-  get life(): Life | undefined {
-    return this.currentLife;
+  get proc(): SimProcess | undefined {
+    return this.currentProcess;
   }
 
   get disk(): SimDisk {
@@ -74,11 +74,11 @@ export class SimNode {
 
   /** Starts a process, if none runs. */
   start(): void {
-    if (this.currentLife !== undefined) return;
+    if (this.currentProcess !== undefined) return;
     this.options.beforeStart(this);
     const { prng } = this.options;
     const founders = this.options.founders();
-    this.currentLife = new Life(this.world, {
+    this.currentProcess = new SimProcess(this.world, {
       host: this.host,
       nodeIdentity: {
         nodeId: this.host as NodeId,
@@ -105,20 +105,20 @@ export class SimNode {
       prng: prng.fork(),
       crash: () => this.crash(),
     });
-    this.currentLife.start();
+    this.currentProcess.start();
   }
 
   /** Kills the process immediately. */
   crash(): void {
-    this.currentLife?.end();
-    this.currentLife = undefined;
+    this.currentProcess?.end();
+    this.currentProcess = undefined;
   }
 
   /** Stops the process gracefully. Calls `onStopped` when it has exited, unless it crashes first. */
   stop(onStopped: () => void): void {
-    const life = this.currentLife;
-    life?.stop(this.options.prng.between(1, MAX_DRAIN_MS), () => {
-      if (this.currentLife !== life) return;
+    const proc = this.currentProcess;
+    proc?.stop(this.options.prng.between(1, MAX_DRAIN_MS), () => {
+      if (this.currentProcess !== proc) return;
       this.crash();
       onStopped();
     });
@@ -126,15 +126,15 @@ export class SimNode {
 
   /** Stops it after other nodes have taken over what it leads. */
   leave(onStopped: () => void): void {
-    const life = this.currentLife;
-    life?.leave(() => {
-      if (this.currentLife === life) this.stop(onStopped);
+    const proc = this.currentProcess;
+    proc?.leave(() => {
+      if (this.currentProcess === proc) this.stop(onStopped);
     });
   }
 
   /** Moves the node to another machine, with its disk. */
   move(machine: Machine): void {
-    assert(this.currentLife === undefined, 'a node moves while nothing runs');
+    assert(this.currentProcess === undefined, 'a node moves while nothing runs');
     this.machine.node = undefined;
     this.settle(machine);
     this.hasMoved = true;
@@ -142,7 +142,7 @@ export class SimNode {
 
   /** Swaps the machines of two nodes. */
   changePlaces(other: SimNode): void {
-    assert(other.currentLife === undefined, 'a node moves while nothing runs');
+    assert(other.currentProcess === undefined, 'a node moves while nothing runs');
     const { machine } = this;
     this.move(other.machine);
     other.settle(machine);
@@ -159,7 +159,7 @@ export class SimNode {
 
   /** Replaces the disk with an empty one. */
   loseDisk(): void {
-    assert(this.currentLife === undefined, 'a disk is lost while nothing runs');
+    assert(this.currentProcess === undefined, 'a disk is lost while nothing runs');
     this.currentDisk = this.options.newDisk();
   }
 }

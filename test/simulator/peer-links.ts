@@ -120,8 +120,8 @@ export class SimPeerTransport implements PeerTransport {
   }
 
   connected(): ReadonlyMap<number, string> {
-    const standing = [...this.links].filter(([, link]) => link.session !== undefined);
-    return new Map(standing.map(([raftId, { peer }]) => [raftId, peer.controlAddress]));
+    const established = [...this.links].filter(([, link]) => link.session !== undefined);
+    return new Map(established.map(([raftId, { peer }]) => [raftId, peer.controlAddress]));
   }
 
   hello(controlAddress: string, timeoutMs: number): Promise<NodeIdentity> {
@@ -178,9 +178,9 @@ export class SimPeerTransport implements PeerTransport {
 
   /** Breaks one open connection, if there is any. */
   breakOne(prng: Prng): boolean {
-    const standing = [...this.links.values()].filter(({ session }) => session !== undefined);
-    if (standing.length === 0) return false;
-    const link = prng.pick(standing);
+    const established = [...this.links.values()].filter(({ session }) => session !== undefined);
+    if (established.length === 0) return false;
+    const link = prng.pick(established);
     if (link.session !== undefined) this.breakSoon(link, link.session);
     return true;
   }

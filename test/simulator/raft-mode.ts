@@ -21,9 +21,9 @@ import type { KvStore } from '../../src/store/store.js';
 import { DictionaryCounts } from './dictionary-counts.js';
 import { RAFT_FAULTS } from './fault-counts.js';
 import type { Invariants } from './invariants.js';
-import { bondTo } from '../../src/grpc/cluster-bond.js';
+import { pinTo } from '../../src/grpc/cluster-bond.js';
 import { packedWith } from './packed-with.js';
-import { MISHAPS } from './mishap-kinds.js';
+import { FAULTS } from './mishap-kinds.js';
 import type { SimNode } from './node.js';
 import { RequestSender } from './requests.js';
 import type { StoreKind } from './scenario/parameters.js';
@@ -96,7 +96,7 @@ export class RaftSimPlane implements SimPlane {
     this.stateMachine = new WatchedStateMachine(host, world.invariants, store);
     this.router = new Router({
       stateMachine: this.stateMachine,
-      forwarder: new RequestSender(world, { host, thread }, prng.fork(), bondTo(parts.clusterId)),
+      forwarder: new RequestSender(world, { host, thread }, prng.fork(), pinTo(parts.clusterId)),
       scheduler: thread,
       workingMemory: new WorkingMemory({ scheduler: thread }),
       wallMs: () => clock.nowMs(),
@@ -115,7 +115,7 @@ export class RaftSimPlane implements SimPlane {
       stateMachine: this.stateMachine,
       files: new SimSnapshotFiles(disk.folder, thread, world.parameters.disk.maxFileStepMs, prng.fork()),
       logger: world.logger.child(`${host} data`),
-      onSnapshotWritten: (written) => parts.tellControl((control) => control.snapshotWritten(written)),
+      onSnapshotWritten: (written) => parts.sendToControl((control) => control.snapshotWritten(written)),
       onFailure: (error) => parts.onDefect(error),
     });
   }
@@ -144,7 +144,7 @@ export class RaftSimPlane implements SimPlane {
 }
 
 export class RaftMode implements SimMode {
-  readonly mishaps = MISHAPS;
+  readonly faultKinds = FAULTS;
   readonly ended = undefined;
   readonly keysToRead = [];
   readonly faults = RAFT_FAULTS;
@@ -232,13 +232,13 @@ export class RaftMode implements SimMode {
  * @param spareRole The role that the node must have instead, if it is not to vote.
  */
 export function followingProblem(
-  { life }: SimNode,
+  { proc }: SimNode,
   leader: SimNode,
   spareRole?: 'learner' | 'worker',
 ): string | undefined {
-  const view = life?.view;
+  const view = proc?.view;
   if (view === undefined) return 'does not run';
   const roles = spareRole === undefined ? ['leader', 'follower'] : [spareRole];
   if (!roles.includes(view.role)) return `is ${view.role}`;
-  return view.leader === leader.life?.view?.raftId ? undefined : `follows ${view.leader}`;
+  return view.leader === leader.proc?.view?.raftId ? undefined : `follows ${view.leader}`;
 }

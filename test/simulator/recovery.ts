@@ -13,7 +13,7 @@ import { pause } from './administrator.js';
  * timed out.
  */
 const BOUND_MS = 60_000;
-const LOOK_EVERY_MS = 100;
+const POLL_INTERVAL_MS = 100;
 const MAX_RETRIES = 400;
 const OPERATIONS_EACH = 3;
 const PAUSE_MS = 50;
@@ -41,7 +41,7 @@ export function recover(world: World, clients: readonly SimClient[]): Recovery {
   }
   void world.queue.finish();
   void world.transactions.finish();
-  const look = (): void => {
+  const check = (): void => {
     // This is always checked, because nodes whose memory limit cannot hold their share end the run and refuse all
     // requests.
     const disagreement =
@@ -53,14 +53,14 @@ export function recover(world: World, clients: readonly SimClient[]): Recovery {
         ? `${unanswered} clients wait for an answer`
         : (disagreement ?? world.queue.problem ?? world.transactions.problem);
     if (problem !== undefined && time.nowMs < deadlineMs) {
-      time.after(LOOK_EVERY_MS, look);
+      time.after(POLL_INTERVAL_MS, check);
       return;
     }
     if (problem === undefined) world.mode.checkAtEnd();
     state.ended = true;
     state.problem = problem;
   };
-  time.after(LOOK_EVERY_MS, look);
+  time.after(POLL_INTERVAL_MS, check);
   return state;
 }
 

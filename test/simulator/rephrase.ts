@@ -15,7 +15,7 @@ export interface Rephrased {
 }
 
 const ONE_IN = 5;
-const asTold = (reply: KvReply): KvReply => reply;
+const unchanged = (reply: KvReply): KvReply => reply;
 
 /** Turns that share of the requests into scripts. Half of the reads among them are allowed to write. */
 export function maybeScripted(request: KvRequest, prng: Prng, percent: number): Rephrased | undefined {
@@ -24,33 +24,33 @@ export function maybeScripted(request: KvRequest, prng: Prng, percent: number): 
 }
 
 export function rephrase(request: KvRequest, prng: Prng): Rephrased {
-  if (!prng.chance(1, ONE_IN)) return { request, meaning: asTold };
+  if (!prng.chance(1, ONE_IN)) return { request, meaning: unchanged };
   const script = prng.chance(1, 3) ? asScript(request, prng.chance(1, 2), prng.chance(1, 5)) : undefined;
   if (script !== undefined) return script;
-  const inOtherWords = prng.chance(1, 2) ? differently(request) : { request, meaning: asTold };
+  const inOtherWords = prng.chance(1, 2) ? differently(request) : { request, meaning: unchanged };
   return prng.chance(1, 2) ? alone(inOtherWords) : inOtherWords;
 }
 
 function differently(request: KvRequest): Rephrased {
   switch (request.type) {
     case 'get':
-      return { request: { ...request, range: { first: 0, last: -1 } }, meaning: asTold };
+      return { request: { ...request, range: { first: 0, last: -1 } }, meaning: unchanged };
     case 'delete':
-      return { request: { ...request, returnOld: true }, meaning: asTold };
+      return { request: { ...request, returnOld: true }, meaning: unchanged };
     case 'increment': {
       const meaning = (reply: KvReply): KvReply =>
         reply.type === 'add' ? { type: 'increment', value: BigInt(reply.value), version: reply.version } : reply;
       return { request: { type: 'add', key: request.key, delta: String(request.delta) }, meaning };
     }
     default:
-      return { request, meaning: asTold };
+      return { request, meaning: unchanged };
   }
 }
 
 /** Returns the same request, or occasionally a transaction that contains only it. */
 export function maybeAlone(request: KvRequest, prng: Prng): Rephrased {
-  const told = { request, meaning: asTold };
-  return prng.chance(1, ONE_IN) ? alone(told) : told;
+  const reported = { request, meaning: unchanged };
+  return prng.chance(1, ONE_IN) ? alone(reported) : reported;
 }
 
 /** Wraps a request in a transaction. */

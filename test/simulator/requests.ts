@@ -4,7 +4,7 @@
  * broken connection leaves the outcome of a write unknown. As in a session, both ends verify that they belong to the
  * same cluster.
  */
-import type { ClusterBond } from '../../src/grpc/cluster-bond.js';
+import type { ClusterPin } from '../../src/grpc/cluster-bond.js';
 import type { Forwarder } from '../../src/actors/data/request-router.js';
 import { DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
@@ -12,7 +12,7 @@ import type { RpcServer } from '../../src/actors/rpc-server.js';
 import { type Caller, isWrite, type KvReply, type KvRequest } from '../../src/store/requests.js';
 import { call, type Party } from './call.js';
 import type { Network } from './network.js';
-import { tell } from '../support/callers.js';
+import { settle } from '../support/callers.js';
 
 /** A node replies within the request's timeout. This allows for the round trip. */
 const GRACE_MS = 100;
@@ -42,26 +42,26 @@ export class RequestSender implements Forwarder {
   private readonly world: RequestWorld;
   private readonly self: Party;
   private readonly prng: Prng;
-  private readonly bond: ClusterBond;
+  private readonly pin: ClusterPin;
 
-  constructor(world: RequestWorld, self: Party, prng: Prng, bond: ClusterBond) {
+  constructor(world: RequestWorld, self: Party, prng: Prng, pin: ClusterPin) {
     this.world = world;
     this.self = self;
     this.prng = prng;
-    this.bond = bond;
+    this.pin = pin;
   }
 
   /** Forwards a request from a node to the primary. */
   forward(clientAddress: string, request: KvRequest, timeoutMs: number, caller: Caller): void {
     const { host, thread } = this.self;
-    const send = (): void => tell(caller, this.execute(clientAddress, request, timeoutMs, true));
+    const send = (): void => settle(caller, this.execute(clientAddress, request, timeoutMs, true));
     if (this.world.holdRequest === undefined) send();
     else void this.world.holdRequest(host, request).then(() => thread.post(send));
   }
 
   async execute(clientAddress: string, request: KvRequest, timeoutMs: number, forwarded: boolean): Promise<KvReply> {
     const { network } = this.world;
-    const meant = this.bond.id;
+    const meant = this.pin.id;
     const port = this.world.requestPort(clientAddress);
     const { listener } = port;
     if (listener === undefined || !network.connects(this.self.host, port.host)) {
@@ -90,7 +90,7 @@ export class RequestSender implements Forwarder {
       onBroken: () => brokenError(clientAddress, request),
       onDefect: (error) => this.world.onDefect(port.host, error),
     });
-    if (answer === undefined || !this.bond.accepts(answer.clusterId)) {
+    if (answer === undefined || !this.pin.accepts(answer.clusterId)) {
       throw new DcacheError('UNREACHABLE', `${clientAddress} belongs to another cluster`);
     }
     this.world.onAnswered(this.self.host, answer.listener);

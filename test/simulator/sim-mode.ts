@@ -17,7 +17,7 @@ import type { HistoryEvent } from '../checker/recorder.js';
 import type { WallClock } from './clock.js';
 import type { SimDisk } from './disk.js';
 import type { FaultKind } from './fault-counts.js';
-import type { Mishap } from './mishap-kinds.js';
+import type { Fault } from './mishap-kinds.js';
 import type { SimThread } from './thread.js';
 
 /** The data side of one incarnation, on its main thread. */
@@ -41,7 +41,7 @@ export interface PlaneDeps {
   /** Sends commands to the control side, which calls `onTaken` when it has handled them. */
   submit(requests: ControlRequests, onTaken: () => void): void;
   /** Runs a task later, on the control thread. */
-  tellControl(task: (control: ControlActor) => void): void;
+  sendToControl(task: (control: ControlActor) => void): void;
   onDefect(error: unknown): void;
 }
 
@@ -58,7 +58,7 @@ export interface SimMode {
    * @param dataAddress The data address of its machine.
    */
   nodeIdentity(dataAddress: string): Pick<NodeIdentity, 'mode' | 'dataAddress' | 'k' | 'm'>;
-  readonly mishaps: readonly Mishap[];
+  readonly faultKinds: readonly Fault[];
   /** The kinds of faults of this mode. */
   readonly faults: readonly FaultKind[];
   newPlane(deps: PlaneDeps): PlaneSetup;

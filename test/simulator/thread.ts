@@ -46,7 +46,7 @@ export class SimThread implements Scheduler {
   private readonly time: VirtualTime;
   private readonly options: ThreadOptions;
   private readonly waiting: (() => void)[] = [];
-  private turnCount = 0;
+  private iterationCount = 0;
   private ended = false;
   private held = false;
   /** The thread is blocked in a system call until this time. */
@@ -68,8 +68,8 @@ export class SimThread implements Scheduler {
   }
 
   /** Grows with everything that the thread does. */
-  get turns(): number {
-    return this.turnCount;
+  get iterations(): number {
+    return this.iterationCount;
   }
 
   /** The time at which the thread's current actions become visible to others. */
@@ -149,7 +149,7 @@ export class SimThread implements Scheduler {
 
   private perform(task: () => void): void {
     if (this.ended) return;
-    this.turnCount++;
+    this.iterationCount++;
     try {
       task();
     } catch (error) {

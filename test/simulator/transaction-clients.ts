@@ -14,8 +14,8 @@ import { APPEND_SCRIPT, AppendHistory, type AppendTransaction, commandsOf } from
 import { decodeReply } from '../support/redis-replies.js';
 import { pause } from './administrator.js';
 import { maybeStaged } from './as-staged.js';
-import type { Life } from './life.js';
-import { askLife } from './queues/queue-node.js';
+import type { SimProcess } from './life.js';
+import { askProcess } from './queues/queue-node.js';
 import type { World } from './world.js';
 
 const MAX_THINK_MS = 120;
@@ -81,15 +81,15 @@ export class TransactionClients {
   }
 
   private perform(transaction: AppendTransaction): Promise<boolean> {
-    const { life } = this.prng.pick(this.world.nodes);
+    const { proc } = this.prng.pick(this.world.nodes);
     const request = this.requestOf(transaction);
-    return this.send(transaction, life, this.prng.chance(1, 3) ? maybeStaged(this.world, request) : request);
+    return this.send(transaction, proc, this.prng.chance(1, 3) ? maybeStaged(this.world, request) : request);
   }
 
   /** Returns whether the transaction has been acknowledged. */
-  async send(transaction: AppendTransaction, life: Life | undefined, request: KvRequest): Promise<boolean> {
+  async send(transaction: AppendTransaction, proc: SimProcess | undefined, request: KvRequest): Promise<boolean> {
     const { trace, time } = this.world;
-    const reply = life?.alive === true ? await askLife(life, request) : undefined;
+    const reply = proc?.alive === true ? await askProcess(proc, request) : undefined;
     const replies = reply === undefined || reply instanceof DcacheError ? undefined : repliesIn(reply);
     if (replies !== undefined) this.history.onDone(transaction, replies);
     else if (!(reply instanceof DcacheError) || reply.outcome === 'not-done') transaction.outcome = 'not-done';

@@ -23,7 +23,7 @@ export class UserWatch {
    * least report.
    */
   private readonly places = new Map<string, number>();
-  private readonly told = new Map<string, string>();
+  private readonly reported = new Map<string, string>();
 
   constructor(fail: (invariant: string, details: string) => void) {
     this.fail = fail;
@@ -32,17 +32,17 @@ export class UserWatch {
   onEvent(host: string, event: ControlEvent): void {
     if (!this.places.has(host)) this.places.set(host, this.history.length - 1);
     if (event.type === 'committed') for (const entry of event.entries) this.onCommitted(entry);
-    if (event.type === 'users') this.onTold(host, event.users);
+    if (event.type === 'users') this.onReported(host, event.users);
   }
 
   onEnded(host: string): void {
     this.places.delete(host);
-    this.told.delete(host);
+    this.reported.delete(host);
   }
 
   /** Returns undefined if all of `hosts` have reported the current users. */
   disagreement(hosts: readonly string[]): string | undefined {
-    const late = hosts.find((host) => this.told.get(host) !== this.history.at(-1));
+    const late = hosts.find((host) => this.reported.get(host) !== this.history.at(-1));
     return late === undefined ? undefined : `${late} does not know the users as they are`;
   }
 
@@ -54,7 +54,7 @@ export class UserWatch {
     this.history.push(textOf(this.users));
   }
 
-  private onTold(host: string, users: Users): void {
+  private onReported(host: string, users: Users): void {
     const text = textOf(users);
     const place = this.history.indexOf(text, this.places.get(host));
     if (place < 0) {
@@ -62,6 +62,6 @@ export class UserWatch {
       this.fail('users are those of the log', `${host} tells ${names.join(', ') || 'none'}`);
     }
     this.places.set(host, place);
-    this.told.set(host, text);
+    this.reported.set(host, text);
   }
 }

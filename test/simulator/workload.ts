@@ -21,7 +21,7 @@ const EXPIRING_KEYS = 3;
 /** This exceeds the clock jumps of a run. */
 const DAY_MS = 24 * 60 * 60_000;
 const MAX_DAYS = 300;
-const SHORT_LIFE_MS = 200;
+const SHORT_TTL_MS = 200;
 
 export class Workload {
   private readonly prng: Prng;
@@ -79,7 +79,7 @@ export class Workload {
 
   /** Returns a request for a key that no other client uses. */
   shortLived(): Extract<KvRequest, { type: 'set' }> & { readonly lifetime: { readonly ttlMs: number } } {
-    const lifetime = { type: 'ttl', ttlMs: SHORT_LIFE_MS } as const;
+    const lifetime = { type: 'ttl', ttlMs: SHORT_TTL_MS } as const;
     const value = bytes(this.newValue('~'));
     return { type: 'set', key: bytes(`last-${this.client}`), value, lifetime, condition: ALWAYS, returnOld: false };
   }

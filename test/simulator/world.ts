@@ -24,7 +24,7 @@ import { HashWorkload } from './hashes.js';
 import { LargeCollections } from './large-collections.js';
 import { FaultCounts } from './fault-counts.js';
 import { Invariants, KEEPS_TO_ITSELF } from './invariants.js';
-import type { Life, LifeWorld } from './life.js';
+import type { SimProcess, ProcessWorld } from './life.js';
 import { Machines } from './machines.js';
 import { MakerWatch } from './makers.js';
 import { maybeMove } from './moving.js';
@@ -56,7 +56,7 @@ export interface WorldDeps {
   readonly beside?: World;
 }
 
-export class World implements LifeWorld {
+export class World implements ProcessWorld {
   readonly name: string;
   readonly parameters: Parameters;
   readonly time: VirtualTime;
@@ -89,7 +89,7 @@ export class World implements LifeWorld {
   snapshotsSent = 0;
   /** Clients start no operations while this is set. */
   areClientsIdle = false;
-  holdRequest: LifeWorld['holdRequest'];
+  holdRequest: ProcessWorld['holdRequest'];
   /** By host, the primaries that the leader last reported as unreachable from it. */
   readonly unreachable = new Map<string, readonly string[]>();
   private diskCount = 0;
@@ -159,7 +159,7 @@ export class World implements LifeWorld {
     return {
       host: this.hostAt(controlAddress),
       get listener() {
-        return machines.nodeAt(controlAddress)?.life;
+        return machines.nodeAt(controlAddress)?.proc;
       },
     };
   }
@@ -169,7 +169,7 @@ export class World implements LifeWorld {
     return {
       host: this.hostAt(clientAddress),
       get listener() {
-        return machines.nodeAt(clientAddress)?.life?.requestListener;
+        return machines.nodeAt(clientAddress)?.proc?.requestListener;
       },
     };
   }
@@ -178,8 +178,8 @@ export class World implements LifeWorld {
   leader(): SimNode | undefined {
     let found: SimNode | undefined;
     for (const node of this.nodes) {
-      if (node.life?.view?.role !== 'leader') continue;
-      if (node.life.view.term > (found?.life?.view?.term ?? 0)) found = node;
+      if (node.proc?.view?.role !== 'leader') continue;
+      if (node.proc.view.term > (found?.proc?.view?.term ?? 0)) found = node;
     }
     return found;
   }
@@ -278,9 +278,9 @@ export class World implements LifeWorld {
     }
   }
 
-  onLife(life: Life): void {
-    this.queue.onLife(life);
-    this.discovery.onLife(life);
+  onProcess(proc: SimProcess): void {
+    this.queue.onProcess(proc);
+    this.discovery.onProcess(proc);
   }
 
   onEnded(host: string): void {

@@ -29,12 +29,12 @@ export function restoreInto(store: KvStore, snapshot: StoreSnapshot, pieceBytes:
 
 /** Applies a write that must succeed. */
 export function set(store: KvStore, name: string, content: Uint8Array, ttlMs?: number): void {
-  const life: Lifetime = ttlMs === undefined ? FOREVER : { type: 'ttl', ttlMs };
+  const lifetime: Lifetime = ttlMs === undefined ? FOREVER : { type: 'ttl', ttlMs };
   const reply = store.apply({
     type: 'set',
     key: bytes(name),
     value: content,
-    lifetime: life,
+    lifetime: lifetime,
     condition: ALWAYS,
     returnOld: false,
   });

@@ -80,7 +80,7 @@ describe('delete', () => {
 describe('expiry', () => {
   const ttl = (ttlMs: number): object => ({ lifetime: { type: 'ttl', ttlMs } });
 
-  test("counts from the log time and happens exactly at it", () => {
+  test('counts from the log time and happens exactly at it', () => {
     store.advanceTime(1_000);
     set('a', '1', ttl(500));
     expect(store.upkeepDueMs).toBe(1_500);

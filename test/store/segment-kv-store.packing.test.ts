@@ -54,13 +54,16 @@ test.each(FORMS)('%s that is compressed with the open dictionary is stored compr
   expect(kindOfStored()).toBe(RECORD_PACKED);
 });
 
-test.each(FORMS)('%s that is compressed with a closed dictionary is stored uncompressed, since that may be dropped', (_name, formOf) => {
-  packer.take(DICTIONARIES, 2);
-  store.packsWith(2, new Set([1, 2]));
-  store.apply(formOf(packedSet(1)));
-  packer.keepOnly(new Set([2]));
-  expect(kindOfStored()).toBe(RECORD_VALUE);
-});
+test.each(FORMS)(
+  '%s that is compressed with a closed dictionary is stored uncompressed, since that may be dropped',
+  (_name, formOf) => {
+    packer.take(DICTIONARIES, 2);
+    store.packsWith(2, new Set([1, 2]));
+    store.apply(formOf(packedSet(1)));
+    packer.keepOnly(new Set([2]));
+    expect(kindOfStored()).toBe(RECORD_VALUE);
+  },
+);
 
 test.each(FORMS)(
   '%s that is compressed with a dropped dictionary is refused, whether or not this node still has it',

@@ -28,7 +28,7 @@ export function forward(to: Forwarder, address: string, request: KvRequest, time
   return answerTo((caller) => to.forward(address, request, timeoutMs, caller));
 }
 
-export function tell(caller: Caller, answer: Promise<KvReply>): void {
+export function settle(caller: Caller, answer: Promise<KvReply>): void {
   answer.then(
     (reply) => caller.onReply(reply),
     (error: unknown) => caller.onFailure(asDcacheError(error)),
@@ -38,7 +38,7 @@ export function tell(caller: Caller, answer: Promise<KvReply>): void {
 /** Builds the `ask` of a data plane from an async function. */
 export function askBy(answer: Execute): KvPlane['ask'] {
   return (request, timeoutMs, forwarded, caller) =>
-    tell(
+    settle(
       caller,
       answer(request, timeoutMs, forwarded, () => caller.onPlaced?.()),
     );

@@ -115,7 +115,7 @@ export class Child {
   }
 
   /** Waits until `text` is in the output; fails at once when the process ends without it. */
-  async says(text: string, deadlineMs = MAX_WAIT_MS): Promise<void> {
+  async waitForOutput(text: string, deadlineMs = MAX_WAIT_MS): Promise<void> {
     await until(
       `${this.name} says "${text}"`,
       () => {

@@ -58,7 +58,7 @@ class Written {
   };
 
   /** What the console writes. */
-  readonly line = (...said: unknown[]): void => void this.write(`${format(...said)}\n`);
+  readonly line = (...output: unknown[]): void => void this.write(`${format(...output)}\n`);
 
   toString(): string {
     return Buffer.concat(this.parts).toString();

@@ -4,7 +4,7 @@
  */
 import { expect } from 'vitest';
 
-const TOLD = Symbol.for('dcache.equalBytes');
+const REGISTERED = Symbol.for('dcache.equalBytes');
 
 function equalBytes(a: unknown, b: unknown): true | undefined {
   const areAlike = a instanceof Uint8Array && b instanceof Uint8Array && a.constructor === b.constructor;
@@ -12,5 +12,5 @@ function equalBytes(a: unknown, b: unknown): true | undefined {
 }
 
 // A worker runs many files, and would otherwise register a tester for each.
-if (!(TOLD in globalThis)) expect.addEqualityTesters([equalBytes]);
-Object.assign(globalThis, { [TOLD]: true });
+if (!(REGISTERED in globalThis)) expect.addEqualityTesters([equalBytes]);
+Object.assign(globalThis, { [REGISTERED]: true });

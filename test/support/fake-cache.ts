@@ -13,7 +13,7 @@ import { raftTopology } from './topology.js';
 export const UNSTAGED_VERSION: number = FEATURE_VERSIONS.stagedBatches - 1;
 
 /** The number of listeners. Each session is one. */
-class CountedNews extends TopologyUpdates {
+class CountedListeners extends TopologyUpdates {
   private readonly open = new Set<() => void>();
 
   get listening(): number {
@@ -37,12 +37,12 @@ export class FakeCache {
   /** Its own address, if the topology does not give it. */
   clusterId = '';
   clusterVersion = NEWEST_CLUSTER_VERSION;
-  private readonly keyEvents: CountedNews;
+  private readonly keyEvents: CountedListeners;
   private topology: Topology;
 
   constructor(execute: Execute, topology = raftTopology(), access?: Access) {
     this.topology = topology;
-    this.keyEvents = new CountedNews(() => this.topology);
+    this.keyEvents = new CountedListeners(() => this.topology);
     this.keyEvents.maybePublish();
     const notServing = (): string | undefined => this.notServing;
     const clusterId = (): string => this.topology.clusterId || this.clusterId;

@@ -80,7 +80,7 @@ export class MemoryDisk implements ValueDisk {
     };
     const write = (): boolean => {
       if (this.isFull) this.files.write(file, offset, frame.subarray(0, frame.length >> 1));
-      this.needRoom();
+      this.requireSpace();
       this.files.write(file, offset, frame);
       return true;
     };
@@ -96,7 +96,7 @@ export class MemoryDisk implements ValueDisk {
     const source = pieces[Symbol.iterator]();
     const taken: Uint8Array[] = [];
     return this.ask(group, () => {
-      this.needRoom();
+      this.requireSpace();
       if (this.hungImages.has(group) && !this.isAtOnce) return false;
       for (let count = 0; count < PIECES_PER_STEP; count++) {
         const next = source.next();
@@ -146,7 +146,7 @@ export class MemoryDisk implements ValueDisk {
     return isTorn;
   }
 
-  private needRoom(): void {
+  private requireSpace(): void {
     if (this.isFull) throw new Error('ENOSPC: no space left on device');
   }
 

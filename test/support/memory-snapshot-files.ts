@@ -17,18 +17,18 @@ export class MemorySnapshotFiles implements SnapshotFiles {
 
   create(index: number, term: number): Promise<SnapshotWriter> {
     const pieces: Uint8Array[] = [];
-    const failIfTold = (): void => {
+    const failIfSet = (): void => {
       if (this.failure !== undefined) throw this.failure;
     };
     return Promise.resolve({
       write: async (piece) => {
         await Promise.resolve();
-        failIfTold();
+        failIfSet();
         pieces.push(copyBytes(piece));
       },
       finish: async () => {
         await Promise.resolve();
-        failIfTold();
+        failIfSet();
         const bytes = concatBytes(pieces);
         const checksum = crc32c(bytes);
         const name = snapshotName(index, term, checksum);

@@ -121,7 +121,7 @@ export class ProcessCluster {
     const options = { execArgv: this.shape.execArgv ?? [], env: this.environmentOf(id) };
     const child = this.spawn(id, this.startCommand(id, changed), options, this.programOf(id));
     this.nodes.set(id, child);
-    await child.says(`${id} listens on`);
+    await child.waitForOutput(`${id} listens on`);
     return child;
   }
 
@@ -216,10 +216,10 @@ export class ProcessCluster {
 /** Whether the running process of every node is in sync in all of its groups, and is primary for its own partitions. */
 export function isRedundant({ map, nodes }: ClusterReport): boolean {
   if (map === undefined || map.groups.length === 0) return false;
-  const lives = new Map(nodes.map(({ nodeId, ecc }) => [nodeId, ecc?.incarnation]));
+  const incarnations = new Map(nodes.map(({ nodeId, ecc }) => [nodeId, ecc?.incarnation]));
   const positions = map.groups.flatMap((group) => group.positions);
   return positions.every(
     ({ state, holder, incarnation, role, primary }) =>
-      state === 'in-sync' && lives.get(holder) === incarnation && (role === 'parity' || primary === holder),
+      state === 'in-sync' && incarnations.get(holder) === incarnation && (role === 'parity' || primary === holder),
   );
 }

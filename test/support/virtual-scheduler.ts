@@ -8,18 +8,18 @@ interface Timer {
 
 export class VirtualScheduler implements Scheduler {
   private now = 0;
-  private readonly thisTurn: (() => void)[] = [];
-  private readonly otherTurns: (() => void)[] = [];
+  private readonly thisIteration: (() => void)[] = [];
+  private readonly laterIterations: (() => void)[] = [];
   private timers: Timer[] = [];
   /** The number of event-loop iterations so far. */
-  turns = 0;
+  iterations = 0;
 
   soon(task: () => void): void {
-    this.thisTurn.push(task);
+    this.thisIteration.push(task);
   }
 
   nextIteration(task: () => void): void {
-    this.otherTurns.push(task);
+    this.laterIterations.push(task);
   }
 
   whenGathered(task: () => void): void {
@@ -46,12 +46,12 @@ export class VirtualScheduler implements Scheduler {
   /** Runs everything that needs no time to pass, promise reactions included. */
   async settle(): Promise<void> {
     for (;;) {
-      for (let task = this.thisTurn.shift(); task !== undefined; task = this.thisTurn.shift()) task();
+      for (let task = this.thisIteration.shift(); task !== undefined; task = this.thisIteration.shift()) task();
       await new Promise((resolve) => setImmediate(resolve)); // all promise reactions have run by then
-      if (this.thisTurn.length > 0) continue;
-      const task = this.otherTurns.shift();
+      if (this.thisIteration.length > 0) continue;
+      const task = this.laterIterations.shift();
       if (task === undefined) return;
-      this.turns += 1;
+      this.iterations += 1;
       task();
     }
   }

@@ -69,7 +69,7 @@ test('a list behaves like an array while it grows, shrinks and changes its form'
 test.each([
   [true, 'deque', 1.3],
   [false, 'plain', 2.2],
-])('with compact trees %s a queue is %s, and a command writes at most %f fields', (isAllowed, form, most) => {
+])('with compact trees %s a queue is %s, and a command writes at most %f fields', (isAllowed, form, maximum) => {
   const fields = new PlainFields();
   fields.allowsCompactTrees = isAllowed;
   const run = (work: (list: List) => unknown): void => {
@@ -84,6 +84,6 @@ test.each([
     run((list) => list.push('left', element));
     run((list) => list.pop('right'));
   }
-  expect(fields.writes / 1_000).toBeLessThan(most);
+  expect(fields.writes / 1_000).toBeLessThan(maximum);
   expect(new TreeRoot(fields.get('r')).form).toBe(form);
 });

@@ -87,7 +87,7 @@ export function trySnapshotOfString(
   maxBytes: number,
   takers: number,
 ): KeySnapshot | undefined {
-  if (store.glance(key) !== 'hit') return undefined;
+  if (store.peek(key) !== 'hit') return undefined;
   const { entry } = store;
   const { version, valueBytes, tag } = entry;
   if (valueBytes > maxBytes) return undefined;

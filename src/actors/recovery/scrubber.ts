@@ -199,10 +199,10 @@ export class Scrubber {
   /** Processes pending folds and suspect stripes, one stripe at a time. */
   private maybeRepair(): void {
     if (this.isMending || this.stopped) return;
-    const mend = this.nextSuspect() ?? this.nextOwing();
-    if (mend === undefined) return;
+    const toRepair = this.nextSuspect() ?? this.nextOwing();
+    if (toRepair === undefined) return;
     this.isMending = true;
-    void mend().then((bytes) => {
+    void toRepair().then((bytes) => {
       this.deps.scheduler.after((bytes / EAGER_BYTES_PER_SECOND) * 1000, () => {
         this.isMending = false;
         this.maybeRepair();

@@ -55,8 +55,8 @@ export class GrpcPeerTransport implements PeerTransport {
   }
 
   connected(): ReadonlyMap<number, string> {
-    const standing = [...this.links].filter(([, link]) => link.connected);
-    return new Map(standing.map(([raftId, { peer }]) => [raftId, peer.controlAddress]));
+    const established = [...this.links].filter(([, link]) => link.connected);
+    return new Map(established.map(([raftId, { peer }]) => [raftId, peer.controlAddress]));
   }
 
   async sendSnapshot(message: SnapshotMessage, pieces: AsyncIterable<Uint8Array>): Promise<void> {

@@ -32,7 +32,7 @@ import { isStaged } from '../../store/scripts.js';
 import { onAbort } from '../../system/abort-listeners.js';
 import { nowMs, realScheduler, setImmediate } from '../../system/real-timers.js';
 import { openChannel, waitUntilReady } from '../channel.js';
-import { type ClusterBond, FirstCluster } from '../cluster-bond.js';
+import { type ClusterPin, FirstCluster } from '../cluster-bond.js';
 import {
   KvDefinition,
   type KvReply as WireKvReply,
@@ -119,7 +119,7 @@ export class SessionClient {
   });
   private closed = false;
   private readonly onTopology: (topology: Topology) => void;
-  private readonly bond: ClusterBond;
+  private readonly pin: ClusterPin;
   private readonly dialer: Dialer;
   /** The cluster id to send, which only the first message of a stream carries. */
   private clusterToName = '';
@@ -128,19 +128,19 @@ export class SessionClient {
    * @param address The host:port of a client port. The constructor does not connect.
    * @param onTopology Called when the node reports where requests can be sent.
    * @param memory Bounds the memory for large values in replies. Without it they are all accepted as they arrive.
-   * @param bond Identifies the intended cluster, whichever node responds at the address.
+   * @param pin Identifies the intended cluster, whichever node responds at the address.
    */
   constructor(
     address: string,
     onTopology: (topology: Topology) => void = () => undefined,
     memory?: WorkingMemory,
-    bond: ClusterBond = new FirstCluster(),
+    pin: ClusterPin = new FirstCluster(),
     dialer: Dialer = PLAIN,
   ) {
     this.dialer = dialer;
     this.address = address;
     this.onTopology = onTopology;
-    this.bond = bond;
+    this.pin = pin;
     this.downloads = new SessionDownloads(memory, (id) => {
       this.grants.push(id);
       this.flushLater();
@@ -361,7 +361,7 @@ export class SessionClient {
     const { path, requestSerialize, responseDeserialize } = METHODS.session;
     const stream = client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize);
     this.stream = stream;
-    this.clusterToName = this.bond.id;
+    this.clusterToName = this.pin.id;
     this.blocked = false;
     this.sendingPiece = false;
     this.pieceBytes = undefined;
@@ -377,7 +377,7 @@ export class SessionClient {
       quiet.heard();
       this.calls.onRead();
       this.heardAtMs = nowMs();
-      if (this.stream === stream && !this.bond.accepts(batch.topology?.clusterId ?? '')) return this.onStranger(stream);
+      if (this.stream === stream && !this.pin.accepts(batch.topology?.clusterId ?? '')) return this.onStranger(stream);
       if (this.stream === stream && !heard) this.onFirst(batch);
       heard = true;
       if (batch.topology !== undefined) this.onTopology(batch.topology);
@@ -412,7 +412,7 @@ export class SessionClient {
    */
   private onStranger(stream: Stream): void {
     if (this.stream !== stream) return;
-    const message = `${this.address} does not belong to cluster ${this.bond.id}, to which this client first connected`;
+    const message = `${this.address} does not belong to cluster ${this.pin.id}, to which this client first connected`;
     this.leave(stream, new DcacheError('UNREACHABLE', message));
     this.failWaiting(new DcacheError('UNREACHABLE', message));
   }

@@ -6,7 +6,7 @@ import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Caller, KvRequest } from '../../store/requests.js';
 import { PLAIN, type Dialer } from '../../security/dialer.js';
-import { bondTo, type ClusterBond } from '../cluster-bond.js';
+import { pinTo, type ClusterPin } from '../cluster-bond.js';
 import { SessionClient } from './session-client.js';
 
 /**
@@ -28,14 +28,14 @@ export class SessionForwarder implements Forwarder {
   /** The sessions by client address. */
   private readonly sessions = new Map<string, UsedSession>();
   private readonly memory: WorkingMemory | undefined;
-  private readonly bond: ClusterBond;
+  private readonly pin: ClusterPin;
   private readonly dialer: Dialer;
 
   /** @param clusterId Returns this node's cluster id, which is empty until it is known. */
   constructor(clusterId: () => string, dialer: Dialer = PLAIN, memory?: WorkingMemory) {
     this.memory = memory;
     this.dialer = dialer;
-    this.bond = bondTo(clusterId);
+    this.pin = pinTo(clusterId);
   }
 
   forward(clientAddress: string, request: KvRequest, timeoutMs: number, caller: Caller): void {
@@ -95,7 +95,7 @@ export class SessionForwarder implements Forwarder {
       this.sessions.delete(address);
       session.close();
     }
-    const session = new SessionClient(clientAddress, () => undefined, this.memory, this.bond, this.dialer);
+    const session = new SessionClient(clientAddress, () => undefined, this.memory, this.pin, this.dialer);
     const opened = { session, usedAtMs: 0, hasFailed: false };
     this.sessions.set(clientAddress, opened);
     return opened;

@@ -45,7 +45,7 @@ const MAX_MOVE_DELAY_MS = 250;
 /**
  * The state of one wait for one of its keys at one node. Any continuation that resumes after it is over does nothing.
  */
-interface Stand {
+interface QueueEntry {
   readonly wait: Wait<unknown>;
   readonly ticket: Ticket;
   readonly address: string;
@@ -55,7 +55,7 @@ interface Stand {
 
 export class Waits {
   private readonly deps: WaitsDeps;
-  private readonly stands = new Map<Wait<unknown>, readonly Stand[]>();
+  private readonly stands = new Map<Wait<unknown>, readonly QueueEntry[]>();
   /** The cached topology, which is slow to build. Undefined after a change. */
   private topology: Topology | undefined;
   private lastId = 0;
@@ -103,10 +103,10 @@ export class Waits {
   private onTopology(): void {
     this.topology = undefined;
     for (const [wait, stands] of this.stands) {
-      const moved = stands.map((stand) => {
-        if (stand.address === this.leaderOf(stand.ticket.key)) return stand;
-        leave(stand);
-        return this.join(wait, { ...stand.ticket, isBack: true });
+      const moved = stands.map((entry) => {
+        if (entry.address === this.leaderOf(entry.ticket.key)) return entry;
+        leave(entry);
+        return this.join(wait, { ...entry.ticket, isBack: true });
       });
       this.stands.set(wait, moved);
     }
@@ -117,24 +117,24 @@ export class Waits {
     return leaderOfKey(this.topology, key);
   }
 
-  private join(wait: Wait<unknown>, wanted: Omit<Ticket, 'id'>): Stand {
+  private join(wait: Wait<unknown>, wanted: Omit<Ticket, 'id'>): QueueEntry {
     const ticket = { ...wanted, id: ++this.lastId };
-    const stand: Stand = { wait, ticket, address: this.leaderOf(ticket.key), keeper: undefined, isOver: false };
-    void this.enqueue(stand);
-    return stand;
+    const entry: QueueEntry = { wait, ticket, address: this.leaderOf(ticket.key), keeper: undefined, isOver: false };
+    void this.enqueue(entry);
+    return entry;
   }
 
-  private async enqueue(stand: Stand): Promise<void> {
-    let { ticket } = stand;
-    for (let pauses = 0; !stand.isOver;) {
-      stand.keeper = this.deps.keeperAt(stand.address);
-      const turn = (await stand.keeper?.untilTurn(ticket)) ?? 'left';
+  private async enqueue(entry: QueueEntry): Promise<void> {
+    let { ticket } = entry;
+    for (let pauses = 0; !entry.isOver;) {
+      entry.keeper = this.deps.keeperAt(entry.address);
+      const turn = (await entry.keeper?.untilTurn(ticket)) ?? 'left';
       if (turn !== 'left' || ++pauses > PAUSES_WITHOUT_LINE) {
         pauses = 0;
-        await this.tryAfterWake(stand, turn === 'present');
+        await this.tryAfterWake(entry, turn === 'present');
       } else {
         ticket = { ...ticket, isBack: true };
-        await this.pause(stand);
+        await this.pause(entry);
       }
     }
   }
@@ -143,20 +143,20 @@ export class Waits {
    * Retries until the result is certain. The client keeps its wake-up meanwhile, because the queue would go idle on its
    * report that there is nothing.
    */
-  private async tryAfterWake(stand: Stand, isPresent: boolean): Promise<void> {
-    const { wait, ticket } = stand;
-    for (let isFirst = true; !stand.isOver && !(await wait.tryWith(ticket.key, isPresent && isFirst)); isFirst = false)
-      await this.pause(stand);
+  private async tryAfterWake(entry: QueueEntry, isPresent: boolean): Promise<void> {
+    const { wait, ticket } = entry;
+    for (let isFirst = true; !entry.isOver && !(await wait.tryWith(ticket.key, isPresent && isFirst)); isFirst = false)
+      await this.pause(entry);
   }
 
-  private async pause({ isOver }: Stand): Promise<void> {
+  private async pause({ isOver }: QueueEntry): Promise<void> {
     if (!isOver) await new Promise<void>((resolve) => this.deps.scheduler.after(PAUSE_MS, resolve));
   }
 }
 
-function leave(stand: Stand): void {
-  stand.isOver = true;
-  stand.keeper?.leave(stand.ticket.id);
+function leave(entry: QueueEntry): void {
+  entry.isOver = true;
+  entry.keeper?.leave(entry.ticket.id);
 }
 
 export interface Wait<Result> {

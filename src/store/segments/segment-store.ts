@@ -168,7 +168,7 @@ export class SegmentStore {
    * The fast path of `lookUp` for small values, with one index probe and no expiry check. Sealed data is verified.
    * `unsure` means that a full lookup is needed, or that something is wrong.
    */
-  glance(key: Uint8Array): 'hit' | 'miss' | 'unsure' {
+  peek(key: Uint8Array): 'hit' | 'miss' | 'unsure' {
     const { partition, entry } = this;
     const tag = partition.keyTag(key);
     const location = partition.find(tag, key, 0, key.length);
@@ -239,7 +239,7 @@ export class SegmentStore {
     const isSmall = key.length <= this.maxKeyBytes && valueBytes <= partition.table.layout.fragmentAboveBytes;
     if (!isSmall || this.cap.isLimited) return false;
     if (this.placement.availableBytes('write') < recordBytes(RECORD_VALUE, key.length, valueBytes, true)) return false;
-    const found = this.glance(key);
+    const found = this.peek(key);
     if (found === 'miss') entry.location = 0;
     if (found !== 'hit') return found === 'miss';
     const { expiresAtMs } = partition.found;

@@ -81,7 +81,7 @@ test('a dictionary is dropped once all values are compressed with the next one',
   open(2);
   expect(repackAll()).toEqual(['a']);
   expect(proposed).toEqual([]);
-  for (let turns = 0; turns < 3 && proposed.length === 0; turns++) expect(repackAll()).toEqual([]);
+  for (let iterations = 0; iterations < 3 && proposed.length === 0; iterations++) expect(repackAll()).toEqual([]);
   expect(proposed).toEqual([{ type: 'drop-dictionary', number: 1 }]);
 });
 

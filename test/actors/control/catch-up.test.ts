@@ -13,7 +13,7 @@ let users: { current: Users };
 let outlook: VersionOutlook;
 let keyEvents: CatchUp;
 
-const newNews = (incarnation = INCARNATION): CatchUp => {
+const newEvents = (incarnation = INCARNATION): CatchUp => {
   const raft = { readIndex: (context: Uint8Array) => void asked.push(context) };
   return new CatchUp(
     { raft, users, versionOutlook: () => outlook, incarnation, emit: (list) => emitted.push(list) },
@@ -24,7 +24,7 @@ const newNews = (incarnation = INCARNATION): CatchUp => {
 beforeEach(() => {
   [asked, emitted, users] = [[], [], { current: NO_USERS }];
   outlook = 'settled';
-  keyEvents = newNews();
+  keyEvents = newEvents();
 });
 
 test('users are emitted once this node has applied what was committed before it began', () => {
@@ -51,7 +51,7 @@ test('the request is repeated until it is answered, and a reply to another incar
   for (let tick = 0; tick < 10; tick++) keyEvents.onTick();
   expect(asked).toHaveLength(2);
   const context = asked[0] ?? new Uint8Array();
-  expect(newNews(INCARNATION + 1).onReadState({ context, index: 3 })).toBe(false);
+  expect(newEvents(INCARNATION + 1).onReadState({ context, index: 3 })).toBe(false);
   expect(emitted).toEqual([]);
   expect(keyEvents.onReadState({ context, index: 3 })).toBe(true);
   for (let tick = 0; tick < 10; tick++) keyEvents.onTick();

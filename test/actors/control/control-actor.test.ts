@@ -60,15 +60,15 @@ class Fixture {
   constructor(incarnation = SELF.incarnation) {
     this.log.bootstrap(VOTERS);
     this.log.setIdentity({ nodeId: SELF.nodeId, mode: 'raft', raftId: 1 as RaftId, clusterId: CLUSTER });
-    const nobody = (): Promise<never> => Promise.reject(new DcacheError('UNREACHABLE', 'there is nobody'));
+    const unreachable = (): Promise<never> => Promise.reject(new DcacheError('UNREACHABLE', 'there is nobody'));
     const transport: PeerTransport = {
       send: (messages) => this.sent.push(...messages),
       sendControl: () => undefined,
-      sendSnapshot: nobody,
+      sendSnapshot: unreachable,
       setPeers: () => undefined,
       connected: () => new Map(),
-      hello: nobody,
-      join: nobody,
+      hello: unreachable,
+      join: unreachable,
     };
     this.control = new ControlActor(
       {
@@ -94,7 +94,7 @@ class Fixture {
     this.control.start();
   }
 
-  async hear(...messages: PeerMessage[]): Promise<void> {
+  async receive(...messages: PeerMessage[]): Promise<void> {
     this.control.onPeerMessages(messages);
     await this.scheduler.settle();
   }
@@ -108,7 +108,7 @@ beforeEach(() => {
 const heartbeat: PeerMessage = { type: 'heartbeat', to: 1, from: 2, term: 1, commit: 0, readCounter: 0 };
 
 test('a read reply for an earlier incarnation does not answer a current read with the same ticket', async () => {
-  await node.hear(heartbeat);
+  await node.receive(heartbeat);
   node.control.submit({ proposals: [], reads: [1], applied: 0 });
   await node.scheduler.settle();
   const asked = node.sent.findLast((message) => message.type === 'read-index');
@@ -116,18 +116,18 @@ test('a read reply for an earlier incarnation does not answer a current read wit
   const answer = { type: 'read-index-response', to: 1, from: 2, term: 1 } as const;
 
   const other = new Fixture(SELF.incarnation + 1);
-  await other.hear(heartbeat);
+  await other.receive(heartbeat);
   other.control.submit({ proposals: [], reads: [1], applied: 0 });
-  await other.hear({ ...answer, index: 5, context });
+  await other.receive({ ...answer, index: 5, context });
   expect(other.events.filter(({ type }) => type === 'read-ready')).toEqual([]);
 
-  await node.hear({ ...answer, index: 7, context });
+  await node.receive({ ...answer, index: 7, context });
   expect(node.events).toContainEqual({ type: 'read-ready', ticket: 1, index: 7 });
 });
 
 test("a log read that fails during a peer's message fails the node, and not the peer's stream", async () => {
   const damage = new DcacheError('DATA_CORRUPT', 'the record of entry 0 is damaged');
   node.log.damage = damage;
-  await node.hear({ type: 'append', to: 1, from: 2, term: 1, prevIndex: 0, prevTerm: 0, entries: [], commit: 0 });
+  await node.receive({ type: 'append', to: 1, from: 2, term: 1, prevIndex: 0, prevTerm: 0, entries: [], commit: 0 });
   expect(node.failures).toEqual([damage]);
 });

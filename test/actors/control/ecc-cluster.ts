@@ -82,7 +82,7 @@ export class EccNode {
   }
 
   /** Sets the report of its main thread. */
-  say(changed: Partial<DataReport>): void {
+  setReport(changed: Partial<DataReport>): void {
     this.report = { ...this.report, ...changed };
     this.control.report(this.report);
   }
@@ -97,7 +97,7 @@ export class EccNode {
       const known = (asked: GroupEpoch): boolean =>
         this.handedOver.some(({ group, epoch }) => group === asked.group && epoch === asked.epoch);
       this.handedOver.push(...event.groups.filter((asked) => !known(asked)));
-      this.say({ letGo: event.groups });
+      this.setReport({ letGo: event.groups });
     }
     if (event.type === 'map') this.cluster.scheduler.nextIteration(() => this.onMap(event.map, event.index));
   }
@@ -107,11 +107,11 @@ export class EccNode {
     this.map = map;
     this.mapIndex = index;
     this.control.submit({ proposals: [], reads: [], applied: index });
-    this.say({ mapIndex: index });
+    this.setReport({ mapIndex: index });
   }
 
   private transport(): PeerTransport {
-    const nobody = (): Promise<never> => Promise.reject(new DcacheError('UNREACHABLE', 'there is nobody'));
+    const unreachable = (): Promise<never> => Promise.reject(new DcacheError('UNREACHABLE', 'there is nobody'));
     const { cluster, raftId } = this;
     return {
       send: (messages) => {
@@ -122,14 +122,14 @@ export class EccNode {
         const from = { ...this.self, raftId };
         cluster.deliver(raftId, to, ({ control }) => control.onControl(from, message));
       },
-      sendSnapshot: nobody,
+      sendSnapshot: unreachable,
       setPeers: () => undefined,
       connected: () =>
         new Map(
           cluster.nodes.filter((other) => cluster.reaches(raftId, other.raftId)).map((other) => [other.raftId, '']),
         ),
-      hello: nobody,
-      join: nobody,
+      hello: unreachable,
+      join: unreachable,
     };
   }
 }

@@ -3,11 +3,11 @@ import { MainWatchdog } from '../../../src/actors/control/main-watchdog.js';
 
 test('a main thread hangs when its pulse has not changed for longer than the limit', () => {
   let pulse = 1;
-  const told: boolean[] = [];
+  const reported: boolean[] = [];
   const watch = new MainWatchdog(
     () => pulse,
     1000,
-    (hangs) => told.push(hangs),
+    (hangs) => reported.push(hangs),
   );
   expect(watch.hangs(0)).toBe(false);
   expect(watch.hangs(1000)).toBe(false);
@@ -16,7 +16,7 @@ test('a main thread hangs when its pulse has not changed for longer than the lim
   expect(watch.hangs(1500)).toBe(false);
   expect(watch.hangs(2501)).toBe(true);
   expect(watch.hangs(2502)).toBe(true);
-  expect(told).toEqual([true, false, true]);
+  expect(reported).toEqual([true, false, true]);
 });
 
 test('a stall of the control thread does not make the main thread count as hung', () => {

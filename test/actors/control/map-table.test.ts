@@ -11,11 +11,17 @@ import { NO_MEMBERS } from '../../../src/cluster/membership/members.js';
 import { NO_USERS } from '../../../src/cluster/users/users.js';
 import { EMPTY_CONF_STATE, type Entry, type Snapshot } from '../../../src/raft/types.js';
 import { member } from '../../cluster/some-members.js';
-import { lives, newMap, nodes } from '../../cluster/some-maps.js';
+import { incarnations, newMap, nodes } from '../../cluster/some-maps.js';
 
 const entry = (data: Uint8Array): Entry => ({ term: 1, index: 1, type: 'normal', data });
 const creation = entry(
-  encodeMapCommand({ type: 'create-groups', k: 2, m: 1, groups: defaultGroups(nodes(3), 2, 1), members: lives(3) }),
+  encodeMapCommand({
+    type: 'create-groups',
+    k: 2,
+    m: 1,
+    groups: defaultGroups(nodes(3), 2, 1),
+    members: incarnations(3),
+  }),
 );
 
 let table: MapTable;

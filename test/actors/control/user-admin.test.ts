@@ -8,12 +8,12 @@ import { LoneLeader } from './lone-leader.js';
 let node: LoneLeader;
 let users: UserTable;
 let version: number;
-let office: UserAdmin;
+let userAdmin: UserAdmin;
 
 /** The test decides when committed commands are applied. */
 function apply(): void {
   for (const entry of node.committed.splice(0)) users.onEntry(entry);
-  office.onApplied();
+  userAdmin.onApplied();
 }
 
 /** Runs the scheduler until the change has an outcome, and returns it. */
@@ -43,25 +43,25 @@ beforeEach(async () => {
       return version;
     },
   };
-  office = new UserAdmin({ raft: node.raft, members, users, scheduler: node.scheduler });
+  userAdmin = new UserAdmin({ raft: node.raft, members, users, scheduler: node.scheduler });
 });
 
 test('a change is answered once it is applied', async () => {
   let answered = false;
-  const change = office.change(admin('ann')).then(() => (answered = true));
+  const change = userAdmin.change(admin('ann')).then(() => (answered = true));
   await node.scheduler.settle();
   expect([answered, names()]).toEqual([false, []]);
   apply();
   await change;
   expect(names()).toEqual(['ann']);
-  await settled(office.remove('ann'));
+  await settled(userAdmin.remove('ann'));
   expect(names()).toEqual([]);
 });
 
 test('a cluster with a node of 0.1.0 refuses with the required upgrade, and its log stays readable for that node', async () => {
   version = 1;
   node.committed.length = 0;
-  expect(await settled(office.change(admin('ann')))).toMatchObject({
+  expect(await settled(userAdmin.change(admin('ann')))).toMatchObject({
     code: 'NOT_ENOUGH_NODES',
     message: expect.stringContaining('require release 0.2.0 or later on every node') as string,
   });
@@ -70,9 +70,9 @@ test('a cluster with a node of 0.1.0 refuses with the required upgrade, and its 
 
 test('concurrent changes are planned in sequence', async () => {
   const outcomes = Promise.all([
-    settled(office.change(admin('ann'))),
-    settled(office.change({ name: 'app', role: 'write' })),
-    settled(office.remove('ann')),
+    settled(userAdmin.change(admin('ann'))),
+    settled(userAdmin.change({ name: 'app', role: 'write' })),
+    settled(userAdmin.remove('ann')),
   ]);
   // Without ann, no user could administer app.
   expect(await outcomes).toMatchObject([undefined, undefined, { code: 'INVALID_ARGUMENT' }]);
@@ -80,10 +80,10 @@ test('concurrent changes are planned in sequence', async () => {
 });
 
 test('after a loss of leadership a proposed change has an unknown outcome, and a queued one is not applied', async () => {
-  const first = office.change(admin('ann')).catch((error: unknown) => error);
-  const second = office.change(admin('bob')).catch((error: unknown) => error);
+  const first = userAdmin.change(admin('ann')).catch((error: unknown) => error);
+  const second = userAdmin.change(admin('bob')).catch((error: unknown) => error);
   await node.scheduler.settle();
-  office.onLeadershipLost();
+  userAdmin.onLeadershipLost();
   expect(await first).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
   expect(await second).toMatchObject({ code: 'NO_LEADER' });
 });

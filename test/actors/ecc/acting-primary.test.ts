@@ -15,7 +15,7 @@ const valueOf = (key: string, round: number): Uint8Array => bytes(`${key} ${roun
 let cluster: VirtualNodes;
 beforeEach(async () => {
   cluster = new VirtualNodes(3);
-  await cluster.tellMap(5, MAP);
+  await cluster.updateMap(5, MAP);
 });
 
 async function overwrite(round: number, keys = KEYS): Promise<void> {

@@ -6,7 +6,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { ClusterMap } from '../../../src/cluster/map/cluster-map.js';
 import { ALWAYS, FOREVER, type KvRequest } from '../../../src/store/requests.js';
-import { applyAll, life } from '../../cluster/some-maps.js';
+import { applyAll, incarnationOf } from '../../cluster/some-maps.js';
 import { VirtualNodes, type Outcome } from './virtual-nodes.js';
 import { ACTING, dropFolded, keysOf, MAP, replicaOf, tableOf } from './without-n2.js';
 
@@ -25,7 +25,7 @@ const isMiss = (outcome: Outcome): boolean =>
 let cluster: VirtualNodes;
 beforeEach(async () => {
   cluster = new VirtualNodes(3);
-  await cluster.tellMap(5, MAP);
+  await cluster.updateMap(5, MAP);
 });
 afterEach(() => {
   expect(cluster.nodes.flatMap((node) => node.failures)).toEqual([]);
@@ -34,7 +34,7 @@ afterEach(() => {
 const without = (map: ClusterMap): ClusterMap =>
   applyAll(
     map,
-    map.groups.map(({ id, epoch }) => ({ type: 'remove', group: id, epoch, member: life(2) }) as const),
+    map.groups.map(({ id, epoch }) => ({ type: 'remove', group: id, epoch, member: incarnationOf(2) }) as const),
   );
 const readAll = (): Promise<Outcome[]> => cluster.executeAll(KEYS.map(get), 9_000, () => undefined);
 const damaged = (): unknown => cluster.node(ACTING).reports.at(-1)?.damaged;
@@ -46,7 +46,7 @@ const damaged = (): unknown => cluster.node(ACTING).reports.at(-1)?.damaged;
 async function damageOne(map: ClusterMap): Promise<number> {
   await cluster.executeAll(KEYS.map(set), 1_000, () => undefined);
   cluster.kill(2);
-  await cluster.tellMap(7, without(map));
+  await cluster.updateMap(7, without(map));
   await cluster.scheduler.advance(100);
   dropFolded(cluster);
   const segment = [...tableOf(cluster, ACTING).all()].find(({ state, isRaw }) => state === 'sealed' && !isRaw);
@@ -68,9 +68,9 @@ test('it is reported as a loss, and its keys become writable misses only once th
   await cluster.scheduler.advance(10_000);
   expect(tableOf(cluster, ACTING).maybe(number)?.state).toBe('sealed');
 
-  const survivors = [life(1), life(3)];
+  const survivors = [incarnationOf(1), incarnationOf(3)];
   const declared = applyAll(without(MAP), [{ type: 'accept-loss', group: 1, epoch: 2, survivors, beginners: [] }]);
-  await cluster.tellMap(8, declared);
+  await cluster.updateMap(8, declared);
   await cluster.scheduler.advance(5_000);
   const second = await readAll();
   for (const [i, key] of KEYS.entries()) {
@@ -84,9 +84,9 @@ test('it is reported as a loss, and its keys become writable misses only once th
 });
 
 test('an earlier declaration does not cover a new loss', async () => {
-  const survivors = [1, 2, 3].map((number) => life(number));
+  const survivors = [1, 2, 3].map((number) => incarnationOf(number));
   const earlier = applyAll(MAP, [{ type: 'accept-loss', group: 1, epoch: 1, survivors, beginners: [] }]);
-  await cluster.tellMap(6, earlier);
+  await cluster.updateMap(6, earlier);
   const number = await damageOne(earlier);
   await readAll();
   await cluster.scheduler.advance(10_000);

@@ -11,13 +11,13 @@ import type { ClusterView } from '../../../src/cluster/view.js';
 import type { UnavailableGroup } from '../../../src/cluster/leases/heartbeat.js';
 import type { KvReply, KvRequest } from '../../../src/store/requests.js';
 import { ALWAYS, FOREVER } from '../../../src/store/requests.js';
-import { applyAll, life, newMap } from '../../cluster/some-maps.js';
+import { applyAll, incarnationOf, newMap } from '../../cluster/some-maps.js';
 import { CLUSTER, member } from '../../cluster/some-members.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 const MAP = newMap(2, 1);
 /** n2 has left group 1, whose position 0 it held: n1 leads in its place. */
-const WITHOUT_N2 = applyAll(MAP, [{ type: 'remove', group: 1, epoch: 1, member: life(2) }]);
+const WITHOUT_N2 = applyAll(MAP, [{ type: 'remove', group: 1, epoch: 1, member: incarnationOf(2) }]);
 const VIEW: ClusterView = {
   nodeId: 'n1' as NodeId,
   raftId: 1,
@@ -191,7 +191,7 @@ describe('while a partition changes its primary', () => {
     if (pending === undefined) throw new Error('not served');
     router.giveBack(pending);
     expect(forwarded).toEqual([]);
-    router.onMap(applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: life(1) }]));
+    router.onMap(applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: incarnationOf(1) }]));
     expect(forwarded.map(({ address }) => address)).toEqual(['127.0.0.1:7103']);
   });
 });

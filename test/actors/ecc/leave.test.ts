@@ -1,11 +1,11 @@
 import { beforeEach, expect, test } from 'vitest';
 import { Leave } from '../../../src/actors/ecc/leave.js';
 import { EMPTY_MAP } from '../../../src/cluster/map/cluster-map.js';
-import { applyAll, life, newMap, withFirstNodeBack } from '../../cluster/some-maps.js';
+import { applyAll, incarnationOf, newMap, withFirstNodeBack } from '../../cluster/some-maps.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 const MAP = newMap(2, 1);
-const OUT = [0, 1, 2].map((group) => ({ type: 'remove', group, epoch: 1, member: life(1) }) as const);
+const OUT = [0, 1, 2].map((group) => ({ type: 'remove', group, epoch: 1, member: incarnationOf(1) }) as const);
 
 let scheduler: VirtualScheduler;
 let leave: Leave;
@@ -13,7 +13,7 @@ let hasLeft: boolean;
 
 beforeEach(() => {
   scheduler = new VirtualScheduler();
-  leave = new Leave(life(1), scheduler);
+  leave = new Leave(incarnationOf(1), scheduler);
   hasLeft = false;
 });
 
@@ -39,16 +39,16 @@ test.each([
   ['there are no groups', () => leave.onKnown(EMPTY_MAP, false)],
   ['nobody could take the node out', () => leave.onKnown(MAP, true)],
   ['the others cannot do without it', () => leave.onRefused()],
-])('ends when %s', async (_, tell) => {
+])('ends when %s', async (_, notify) => {
   await begin();
-  tell();
+  notify();
   await scheduler.settle();
   expect(hasLeft).toBe(true);
 });
 
 test('continues while another node resyncs from this one', async () => {
   const learning = withFirstNodeBack(newMap(2, 1));
-  leave = new Leave(life(2), scheduler);
+  leave = new Leave(incarnationOf(2), scheduler);
   await begin();
   leave.onKnown(learning, false);
   await scheduler.advance(60_000);

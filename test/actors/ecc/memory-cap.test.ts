@@ -10,7 +10,7 @@ import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
 import { fieldsIn } from '../../../src/store/hashes/fields.js';
 import type { EvictionPolicy } from '../../../src/store/reclaim/eviction-policy.js';
 import { ALWAYS, FOREVER, type KvRequest, type Lifetime } from '../../../src/store/requests.js';
-import { applyAll, life, newMap } from '../../cluster/some-maps.js';
+import { applyAll, incarnationOf, newMap } from '../../cluster/some-maps.js';
 import { VirtualNodes, type Outcome } from './virtual-nodes.js';
 import { loseN2 } from './without-n2.js';
 
@@ -41,7 +41,7 @@ let caps: readonly number[];
 async function start(policy: EvictionPolicy, ...mib: readonly number[]): Promise<void> {
   caps = mib.map((each) => each * MIB);
   cluster = new VirtualNodes(3, (number) => ({ maxBytes: caps[number - 1] ?? 0, policy }));
-  await cluster.tellMap(5, MAP);
+  await cluster.updateMap(5, MAP);
 }
 
 function expectWithinCaps(): void {
@@ -122,7 +122,7 @@ test('with lru, writes always succeed, and keys that are read stay', async () =>
 
 test('with lru, unread collections without a TTL outlast strings', async () => {
   await start('lru', 16, 16, 16);
-  cluster.tellAll({ type: 'view', view: cluster.view({ clusterVersion: FEATURE_VERSIONS.collections }) });
+  cluster.updateAll({ type: 'view', view: cluster.view({ clusterVersion: FEATURE_VERSIONS.collections }) });
   const tags = Array.from({ length: 20 }, (_, i) => {
     const fields = Array.from({ length: 1 + 10 * i }, (_, j) => ({ name: bytes(`${j}`), value: new Uint8Array(100) }));
     return { type: 'change-hash', key: bytes(`tag ${i}`), change: { type: 'set', fields } } as const;
@@ -249,12 +249,14 @@ test('a node whose limit cannot hold its share reports that, stays within it, an
     expect(outcomes.every(isApplied)).toBe(true);
   }
   cluster.kill(2);
-  const remove = MAP.groups.map(({ id, epoch }) => ({ type: 'remove', group: id, epoch, member: life(2) }) as const);
+  const remove = MAP.groups.map(
+    ({ id, epoch }) => ({ type: 'remove', group: id, epoch, member: incarnationOf(2) }) as const,
+  );
   const without = applyAll(MAP, remove);
-  await cluster.tellMap(6, without);
+  await cluster.updateMap(6, without);
   caps = [40, 12, 40].map((each) => each * MIB);
   const join = without.groups.map(({ id, epoch }) => {
-    return { type: 'join', group: id, epoch, member: life(2, 2), replaces: 0 } as const;
+    return { type: 'join', group: id, epoch, member: incarnationOf(2, 2), replaces: 0 } as const;
   });
   await cluster.revive(2, 20, applyAll(without, join));
   const paused: boolean[] = [];

@@ -44,7 +44,7 @@ let cluster = new VirtualNodes(0);
 
 async function start(capMib: number): Promise<void> {
   cluster = new VirtualNodes(3, () => ({ maxBytes: capMib * MIB, policy: 'lru' }));
-  await cluster.tellMap(5, newMap(2, 1));
+  await cluster.updateMap(5, newMap(2, 1));
 }
 
 const all = (requests: readonly KvRequest[]): Promise<Outcome[]> => {

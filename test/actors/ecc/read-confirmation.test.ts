@@ -2,7 +2,7 @@ import { beforeEach, expect, test } from 'vitest';
 import { ReadConfirmation } from '../../../src/actors/ecc/read-confirmation.js';
 import type { Group } from '../../../src/cluster/map/cluster-map.js';
 import type { ShardReply, ShardRequest } from '../../../src/replication/messages.js';
-import { groupOf, life, newMap } from '../../cluster/some-maps.js';
+import { groupOf, incarnationOf, newMap } from '../../cluster/some-maps.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 /** RS(3,2): n1, n2 and n3 hold data, n4 and n5 parity. */
@@ -18,7 +18,7 @@ beforeEach(() => {
   asked = [];
   known = [];
   confirmation = new ReadConfirmation(GROUP, {
-    self: life(1),
+    self: incarnationOf(1),
     k: 3,
     scheduler,
     send: (to, message) => {
@@ -30,7 +30,7 @@ beforeEach(() => {
 const read = (): void => confirmation.confirm((isConfirmed) => known.push(isConfirmed));
 function reply(from: number, epoch = 1, requestId = asked.at(-1)?.request.requestId ?? 0, incarnation = 1): void {
   const answer: ShardReply = { type: 'shard-reply', group: 0, requestId, epoch, data: [], parity: null };
-  confirmation.onReply(life(from, incarnation), answer);
+  confirmation.onReply(incarnationOf(from, incarnation), answer);
 }
 
 test('the reads of an iteration share one request, and wait for all other members', async () => {
@@ -77,5 +77,5 @@ test('an unanswered request is repeated, and fails with the next epoch', async (
 
 test('replies to other requests are ignored', () => {
   const answer: ShardReply = { type: 'shard-reply', group: 0, requestId: 7, epoch: 1, data: [], parity: null };
-  expect(confirmation.onReply(life(4), answer)).toBe(false);
+  expect(confirmation.onReply(incarnationOf(4), answer)).toBe(false);
 });

@@ -53,7 +53,7 @@ describe('three nodes with RS(2,1)', () => {
     async (workload, policy) => {
       cluster = new VirtualNodes(3, () => ({ maxBytes: 24 * MIB, policy }));
       cluster.clusterVersion = NEWEST_CLUSTER_VERSION;
-      await cluster.tellMap(5, newMap(2, 1));
+      await cluster.updateMap(5, newMap(2, 1));
       const all = (requests: readonly KvRequest[]): Promise<Outcome[]> =>
         cluster.executeAll(requests, 5_000, () => undefined);
       const others = range(600).map((i) => `other ${i}`);

@@ -34,7 +34,7 @@ const logged = (): number => {
 
 test('the memory of deleted values is returned without further writes, and then the node is idle', async () => {
   cluster = new VirtualNodes(3);
-  await cluster.tellMap(5, newMap(2, 1));
+  await cluster.updateMap(5, newMap(2, 1));
   await cluster.executeAll(KEYS.map(set), 2_000, () => undefined);
   await cluster.executeAll(KEYS.slice(10).map(del), 2_000, () => undefined);
   expect(wasteBytes()).toBeGreaterThan(1_000_000);
@@ -61,7 +61,7 @@ async function executeInBatches(requests: readonly KvRequest[]): Promise<void> {
  */
 async function startWithHalfEmptyStripes(keyCount: number): Promise<void> {
   cluster = new VirtualNodes(3);
-  await cluster.tellMap(5, newMap(2, 1));
+  await cluster.updateMap(5, newMap(2, 1));
   const keys = Array.from({ length: keyCount }, (_, i) => new TextEncoder().encode(`large ${i}`));
   await executeInBatches(keys.map(set));
   const stores = cluster.nodes.flatMap(({ replicas }) =>

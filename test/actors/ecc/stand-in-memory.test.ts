@@ -12,7 +12,7 @@ import { ALWAYS, FOREVER, type KvRequest, type Lifetime } from '../../../src/sto
 import { applyMapCommand } from '../../../src/cluster/map/apply-map-command.js';
 import type { GroupMember } from '../../../src/cluster/map/cluster-map.js';
 import type { DataReport } from '../../../src/cluster/leases/heartbeat.js';
-import { applyAll, life } from '../../cluster/some-maps.js';
+import { applyAll, incarnationOf } from '../../cluster/some-maps.js';
 import { VirtualNodes, type Outcome } from './virtual-nodes.js';
 import { ACTING, keysOf, keysOfTheDead, loseN2, MAP, replicaOf, tableOf, WITHOUT_N2 } from './without-n2.js';
 
@@ -36,7 +36,7 @@ async function start(given: MemoryRules): Promise<void> {
   rules = given;
   cluster = new VirtualNodes(3, () => rules);
   cluster.clusterVersion = NEWEST_CLUSTER_VERSION;
-  await cluster.tellMap(5, MAP);
+  await cluster.updateMap(5, MAP);
 }
 
 function expectWithinCaps(): void {
@@ -62,29 +62,29 @@ const isMiss = (outcome: Outcome): boolean =>
  * to keep its log for the learner, it aborts the stream, and the Raft leader restarts the learner.
  */
 async function takeN2Back(): Promise<void> {
-  const member = life(2, 2);
+  const member = incarnationOf(2, 2);
   let joining = applyAll(
     WITHOUT_N2,
     WITHOUT_N2.groups.map(({ id, epoch }) => ({ type: 'join', group: id, epoch, member, replaces: 0 }) as const),
   );
   await cluster.revive(2, 20, joining);
   await cluster.scheduler.advance(4_000);
-  const told = (): readonly (DataReport & { readonly by: GroupMember })[] =>
+  const reported = (): readonly (DataReport & { readonly by: GroupMember })[] =>
     [1, 3].flatMap((number) => {
       const { self, reports } = cluster.node(number);
       return reports.slice(-1).map((report) => ({ ...report, by: self }));
     });
-  for (let index = 21; told().some(({ brokenJoins }) => brokenJoins.length > 0); index++) {
+  for (let index = 21; reported().some(({ brokenJoins }) => brokenJoins.length > 0); index++) {
     expect(index, 'the learner comes in sync').toBeLessThan(30);
-    const broken = told().flatMap(({ brokenJoins }) => brokenJoins);
+    const broken = reported().flatMap(({ brokenJoins }) => brokenJoins);
     joining = broken.reduce((map, { group, joinIndex }) => {
       const epoch = map.groups[group]?.epoch ?? 0;
       return applyMapCommand(map, { type: 'join', group, epoch, member, replaces: joinIndex }, index);
     }, joining);
-    await cluster.tellMap(index, joining);
+    await cluster.updateMap(index, joining);
     await cluster.scheduler.advance(4_000);
   }
-  const declarations = told().flatMap(({ by, declarations: own }) =>
+  const declarations = reported().flatMap(({ by, declarations: own }) =>
     own.map((declaration) => ({ ...declaration, by })),
   );
   const promote = joining.groups.map(({ id, epoch, joining: [learner] }) => {
@@ -92,7 +92,7 @@ async function takeN2Back(): Promise<void> {
     const joinIndex = learner?.joinIndex ?? 0;
     return { type: 'promote', group: id, epoch, member, joinIndex, declarations: own } as const;
   });
-  await cluster.tellMap(30, applyAll(joining, promote));
+  await cluster.updateMap(30, applyAll(joining, promote));
   await cluster.scheduler.advance(200);
 }
 
@@ -180,7 +180,7 @@ describe('a full cluster without one of its nodes', () => {
     const keys = Array.from({ length: 600 }, (_, i) => `key ${i}`);
     for (let at = 0; at < keys.length; at += 20) await all(keys.slice(at, at + 20).map((key) => set(key, 100_000)));
     await loseN2(cluster);
-    const member = life(2, 2);
+    const member = incarnationOf(2, 2);
     const joins = WITHOUT_N2.groups.map(
       ({ id, epoch }) => ({ type: 'join', group: id, epoch, member, replaces: 0 }) as const,
     );

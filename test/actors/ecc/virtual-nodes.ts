@@ -26,7 +26,7 @@ import { runRebuild } from '../../../src/recovery/rebuild-plan.js';
 import type { DataMessage } from '../../../src/replication/messages.js';
 import { NO_CAP, type MemoryRules } from '../../../src/store/reclaim/memory-cap.js';
 import type { Caller, KvReply, KvRequest } from '../../../src/store/requests.js';
-import { life } from '../../cluster/some-maps.js';
+import { incarnationOf } from '../../cluster/some-maps.js';
 import { CLUSTER, member } from '../../cluster/some-members.js';
 import { MemorySnapshotFiles } from '../../support/memory-snapshot-files.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
@@ -44,7 +44,7 @@ export class VirtualNode {
   readonly setAside: string[] = [];
   lease: PublishedGrant = { leaseEndMs: Infinity, leaseMapIndex: 0, exceptGroups: [] };
   /** The number of lease checks: one per tick, and those for replies. */
-  looks = 0;
+  checks = 0;
   peers: readonly NodeId[] = [];
   isUp = true;
   readonly replicas: Replica[] = [];
@@ -60,7 +60,7 @@ export class VirtualNode {
     incarnation = 1,
     values = new ValueFiles(),
   ) {
-    this.self = life(number, incarnation);
+    this.self = incarnationOf(number, incarnation);
     this.values = values;
     this.disk = new MemoryDisk(values, (task) => nodes.scheduler.after(nodes.flushMs, task));
     const restoredImages = new RestoredImages(this.self, {
@@ -82,7 +82,7 @@ export class VirtualNode {
         forward: (address, request, timeoutMs, caller) => nodes.forward(address, request, timeoutMs, caller),
       },
       readGrant: () => {
-        this.looks++;
+        this.checks++;
         return this.lease;
       },
       cpuTimeMs: () => 0,
@@ -178,13 +178,13 @@ export class VirtualNodes {
     };
   }
 
-  tellAll(...events: ControlEvent[]): void {
+  updateAll(...events: ControlEvent[]): void {
     for (const node of this.nodes) if (node.isUp) node.side.onEvents(events);
   }
 
   /** Gives the nodes each other's addresses and the map at Raft index `index`. */
-  async tellMap(index: number, map: ClusterMap): Promise<void> {
-    this.tellAll({ type: 'view', view: this.view() }, { type: 'map', index, map });
+  async updateMap(index: number, map: ClusterMap): Promise<void> {
+    this.updateAll({ type: 'view', view: this.view() }, { type: 'map', index, map });
     for (const { side, self, isUp } of this.nodes) {
       if (!isUp) continue;
       for (const other of this.nodes) if (other.self !== self && other.isUp) side.onConnected(other.self);
@@ -209,7 +209,7 @@ export class VirtualNodes {
     const node = new VirtualNode(this, number, this.rules(number), 2);
     this.nodes[number - 1] = node;
     node.side.start(this.linksOf(node));
-    await this.tellMap(index, map);
+    await this.updateMap(index, map);
     for (const { side, self, isUp } of this.nodes) if (isUp && self !== node.self) side.onIncoming(node.self);
   }
 

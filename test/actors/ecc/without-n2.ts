@@ -3,13 +3,13 @@ import type { ClusterMap } from '../../../src/cluster/map/cluster-map.js';
 import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
 import type { Replica } from '../../../src/actors/ecc/replica.js';
 import type { SegmentTable } from '../../../src/store/segments/segment-table.js';
-import { applyAll, life, newMap } from '../../cluster/some-maps.js';
+import { applyAll, incarnationOf, newMap } from '../../cluster/some-maps.js';
 import type { VirtualNodes } from './virtual-nodes.js';
 
 export const MAP = newMap(2, 1);
 export const WITHOUT_N2: ClusterMap = applyAll(
   MAP,
-  MAP.groups.map(({ id }) => ({ type: 'remove', group: id, epoch: 1, member: life(2) }) as const),
+  MAP.groups.map(({ id }) => ({ type: 'remove', group: id, epoch: 1, member: incarnationOf(2) }) as const),
 );
 /** The data holder of this partition is n2, the parity holder of its group n1. */
 const [GROUP, POSITION] = [1, 0];
@@ -33,7 +33,7 @@ export function keysOf(prefix: string, count: number): string[] {
 /** Kills n2 and updates the map on the other nodes. */
 export async function loseN2(cluster: VirtualNodes): Promise<void> {
   cluster.kill(2);
-  await cluster.tellMap(6, WITHOUT_N2);
+  await cluster.updateMap(6, WITHOUT_N2);
   await cluster.scheduler.advance(100);
 }
 

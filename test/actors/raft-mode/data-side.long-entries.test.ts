@@ -17,7 +17,7 @@ import { asLongProgram } from '../../../src/store/scripts.js';
 import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
 import { KeyEventBuffer } from '../../../src/store/watch/key-event-buffer.js';
 import { KeyWatch } from '../../../src/store/watch/key-watch.js';
-import { scripted, toldBy } from '../../redis/scripts/empty-cache.js';
+import { scripted, replyOf } from '../../redis/scripts/empty-cache.js';
 import { CLUSTER, member } from '../../cluster/some-members.js';
 import { MemorySnapshotFiles } from '../../support/memory-snapshot-files.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
@@ -154,7 +154,7 @@ test('the deletes of a long script take several iterations, and it is answered a
   expect(stateMachine.store.stats().keys).toBeGreaterThan(2);
   expect(script()).toBeUndefined();
   allTurns();
-  expect(toldBy(script())).toBe(':1\r\n');
+  expect(replyOf(script())).toBe(':1\r\n');
   expect(stateMachine.store.stats().keys).toBe(2);
 });
 
@@ -181,7 +181,7 @@ test('a read-only script waits for the whole entry, because it may read keys tha
   oneTurn();
   expect(script()).toBeUndefined();
   allTurns();
-  expect(toldBy(script())).toBe(':0\r\n');
+  expect(replyOf(script())).toBe(':0\r\n');
 });
 
 test('a read that needs only what came before it sees no part of it either', async () => {

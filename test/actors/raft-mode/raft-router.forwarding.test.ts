@@ -111,7 +111,7 @@ test('while the control thread is busy, writes wait here, and time out without e
   node.router.onEvent({ type: 'view', view: ledBy(1) });
   node.router.onEvent({ type: 'committed', entries: [firstEntryOf(1, 1)] });
   const writes = [];
-  for (let turn = 0; turn < 100; turn++) writes.push(await node.set());
+  for (let iteration = 0; iteration < 100; iteration++) writes.push(await node.set());
   expect(node.proposals).toBeLessThan(50);
   await node.scheduler.advance(2000);
   const last = writes.at(-1)?.outcome;
@@ -121,7 +121,7 @@ test('while the control thread is busy, writes wait here, and time out without e
 test('waiting writes continue when the control thread has accepted a batch', async () => {
   node.router.onEvent({ type: 'view', view: ledBy(1) });
   node.router.onEvent({ type: 'committed', entries: [firstEntryOf(1, 1)] });
-  for (let turn = 0; turn < 100; turn++) await node.set();
+  for (let iteration = 0; iteration < 100; iteration++) await node.set();
   const before = node.submitted.length;
   node.submitted[0]?.take();
   await node.scheduler.settle();

@@ -129,7 +129,7 @@ function execute(request: KvRequest, { timeoutMs = 5_000, forwardedHere = false 
 const messageOf = ({ outcome }: Tracked): string => (outcome instanceof DcacheError ? outcome.message : '');
 
 /** Ends the event-loop iteration, and returns the messages to the control side. */
-async function turn(): Promise<Pick<ControlRequests, 'proposals' | 'reads'>> {
+async function iteration(): Promise<Pick<ControlRequests, 'proposals' | 'reads'>> {
   await scheduler.settle();
   const all = submitted.splice(0);
   return { proposals: all.flatMap(({ proposals }) => proposals), reads: all.flatMap(({ reads }) => reads) };
@@ -155,7 +155,7 @@ function lead(term = 1): void {
 
 const valueNow = async (): Promise<unknown> => {
   const read = execute(GET);
-  const [ticket = 0] = (await turn()).reads;
+  const [ticket = 0] = (await iteration()).reads;
   router.onEvent({ type: 'read-ready', ticket, index: applied });
   await scheduler.settle();
   return read.outcome;
@@ -169,16 +169,16 @@ describe('a leader', () => {
     router.onEvent({ type: 'view', view: { ...LEADING, term: 3 } });
     execute(set('a-'.repeat(60)));
     await scheduler.advance(200);
-    expect((await turn()).proposals).toEqual([]);
+    expect((await iteration()).proposals).toEqual([]);
     router.onEvent({ type: 'committed', entries: [firstEntryOf(3, ++applied)] });
-    const [proposal] = (await turn()).proposals;
+    const [proposal] = (await iteration()).proposals;
     expect(decodeWriteBatch(proposal?.data ?? new Uint8Array()).writes).toMatchObject([{ isPacked: true }]);
   });
 
   test('logs a clock offset only from the cluster version that knows it (I34)', async () => {
     const offsetOfNextBatch = async (): Promise<number | undefined> => {
       execute(set('1'));
-      const [proposal] = (await turn()).proposals;
+      const [proposal] = (await iteration()).proposals;
       return decodeWriteBatch(proposal?.data ?? new Uint8Array()).clockOffsetMs;
     };
     expect(await offsetOfNextBatch()).toBeUndefined();
@@ -190,7 +190,7 @@ describe('a leader', () => {
 
   test('proposes the writes of an iteration together, and answers them when they are applied', async () => {
     const writes = [execute(set('1')), execute(set('2'))];
-    const { proposals } = await turn();
+    const { proposals } = await iteration();
     expect(proposals).toHaveLength(1);
     expect(writes.map(({ outcome }) => outcome)).toEqual([undefined, undefined]);
     for (const proposal of proposals) await commit(proposal);
@@ -199,7 +199,7 @@ describe('a leader', () => {
 
   test('requests one read index for all reads of an iteration, and answers from its store', async () => {
     const reads = [execute(GET), execute({ type: 'count' })];
-    const { reads: tickets } = await turn();
+    const { reads: tickets } = await iteration();
     expect(tickets).toHaveLength(1);
     router.onEvent({ type: 'read-ready', ticket: tickets[0] ?? 0, index: 0 });
     await scheduler.settle();
@@ -211,14 +211,14 @@ describe('a leader', () => {
 
   test('a write whose entry another leader has replaced is definitely not applied', async () => {
     const write = execute(set('1'));
-    const [proposal] = (await turn()).proposals;
+    const [proposal] = (await iteration()).proposals;
     if (proposal !== undefined) await commit({ ...proposal, data: new Uint8Array(0) }, 1, 2);
     expect(write.outcome).toMatchObject({ code: 'NO_LEADER', outcome: 'not-done' });
   });
 
   test('a write without a reply by its deadline has an unknown outcome', async () => {
     const write = execute(set('1'), { timeoutMs: 400 });
-    await turn();
+    await iteration();
     await scheduler.advance(500);
     expect(write.outcome).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'unknown' });
     expect(messageOf(write)).toContain('may or may not have been applied: read the key');
@@ -226,10 +226,10 @@ describe('a leader', () => {
 
   test('a briefly refused write is proposed again without a view change', async () => {
     const write = execute(set('1'));
-    const [refused] = (await turn()).proposals;
+    const [refused] = (await iteration()).proposals;
     router.onEvent({ type: 'not-proposed', ticket: refused?.ticket ?? 0, reason: 'transfer-in-progress' });
     await scheduler.advance(100);
-    const [again] = (await turn()).proposals;
+    const [again] = (await iteration()).proposals;
     expect(again).toBeDefined();
     if (again !== undefined) await commit(again);
     expect(write.outcome).toMatchObject({ type: 'set', applied: true });
@@ -237,9 +237,9 @@ describe('a leader', () => {
 
   test('an unanswered read index request is repeated', async () => {
     const read = execute(GET);
-    const [lost] = (await turn()).reads;
+    const [lost] = (await iteration()).reads;
     await scheduler.advance(400);
-    const [again] = (await turn()).reads;
+    const [again] = (await iteration()).reads;
     expect(again).toBeDefined();
     expect(again).not.toBe(lost);
     router.onEvent({ type: 'read-ready', ticket: again ?? 0, index: 0 });
@@ -249,15 +249,15 @@ describe('a leader', () => {
 
   test('an unanswered read index request is sent once to the next leader, as soon as it is known', async () => {
     const read = execute(GET);
-    const [lost] = (await turn()).reads;
+    const [lost] = (await iteration()).reads;
     router.onEvent({ type: 'view', view: { ...LEADING, role: 'follower', leader: 0, term: LEADING.term + 1 } });
-    expect((await turn()).reads).toEqual([]);
+    expect((await iteration()).reads).toEqual([]);
     const next = { ...LEADING, role: 'follower' as const, leader: 2, term: LEADING.term + 1 };
     router.onEvent({ type: 'view', view: next });
-    const [again, ...others] = (await turn()).reads;
+    const [again, ...others] = (await iteration()).reads;
     expect(others).toEqual([]);
     router.onEvent({ type: 'view', view: { ...next, up: next.up - 1 } });
-    expect((await turn()).reads).toEqual([]);
+    expect((await iteration()).reads).toEqual([]);
     router.onEvent({ type: 'read-ready', ticket: lost ?? 0, index: 0 });
     await scheduler.settle();
     expect(read.outcome).toBeUndefined();
@@ -268,11 +268,11 @@ describe('a leader', () => {
 
   test('removes what has expired by a proposal of its own, once', async () => {
     execute(set('1', { lifetime: { type: 'ttl', ttlMs: 500 } }));
-    for (const proposal of (await turn()).proposals) await commit(proposal);
+    for (const proposal of (await iteration()).proposals) await commit(proposal);
     await scheduler.advance(400);
-    expect((await turn()).proposals).toEqual([]);
+    expect((await iteration()).proposals).toEqual([]);
     await scheduler.advance(200);
-    const due = (await turn()).proposals;
+    const due = (await iteration()).proposals;
     const batches = due.map(({ data }) => decodeWriteBatch(data));
     expect(batches).toEqual([{ ...headerAt(expect.any(Number) as number), writes: [] }]);
     expect(batches[0]?.timeMs).toBeGreaterThanOrEqual(wallMs + 500);
@@ -282,64 +282,64 @@ describe('a leader', () => {
 
   test('logs upkeep once, however far the log lags behind, and again when another leader was in between', async () => {
     execute(set('1', { lifetime: { type: 'ttl', ttlMs: 500 } }));
-    for (const proposal of (await turn()).proposals) await commit(proposal);
+    for (const proposal of (await iteration()).proposals) await commit(proposal);
     execute(set('2', { key: bytes('other') }));
-    const [write] = (await turn()).proposals;
+    const [write] = (await iteration()).proposals;
     await scheduler.advance(600);
-    expect((await turn()).proposals).toHaveLength(1);
+    expect((await iteration()).proposals).toHaveLength(1);
     // The earlier log entries are applied, but this one is not.
     if (write !== undefined) await commit(write);
     await scheduler.advance(200);
-    expect((await turn()).proposals).toEqual([]);
+    expect((await iteration()).proposals).toEqual([]);
     lead(3);
     wallMs += 1_000;
     await scheduler.advance(200);
-    expect((await turn()).proposals).toHaveLength(1);
+    expect((await iteration()).proposals).toHaveLength(1);
   });
 
   test('protects large values that are in use as soon as every replica supports that', async () => {
     memoryRules = { maxBytes: 1_000_000, policy: 'lru' };
     router.onEvent({ type: 'view', view: { ...LEADING, clusterVersion: FEATURE_VERSIONS.largeValueRetention } });
     await scheduler.advance(200);
-    const [proposal] = (await turn()).proposals;
+    const [proposal] = (await iteration()).proposals;
     expect(decodeWriteBatch(proposal?.data ?? new Uint8Array()).memoryRules).toEqual({
       ...memoryRules,
       keepsLarge: true,
     });
     if (proposal !== undefined) await commit(proposal);
     await scheduler.advance(200);
-    expect((await turn()).proposals).toEqual([]);
+    expect((await iteration()).proposals).toEqual([]);
   });
 
   test('logs its memory rules once if others are in force', async () => {
     memoryRules = { maxBytes: 1_000_000, policy: 'lru' };
     await scheduler.advance(200);
-    const proposals = (await turn()).proposals;
+    const proposals = (await iteration()).proposals;
     expect(proposals.map(({ data }) => decodeWriteBatch(data))).toEqual([
       // The log time keeps its pace until the first maintenance, although the wall clock of this test stands still.
       { ...headerAt(wallMs + 50), memoryRules, writes: [] },
     ]);
     for (const proposal of proposals) await commit(proposal);
     execute(set('1'));
-    const [write] = (await turn()).proposals;
+    const [write] = (await iteration()).proposals;
     expect(decodeWriteBatch(write?.data ?? new Uint8Array()).memoryRules).toBeUndefined();
     await scheduler.advance(200);
-    expect((await turn()).proposals).toEqual([]);
+    expect((await iteration()).proposals).toEqual([]);
   });
 
   test("never proposes a time behind the log's, however its clock jumps", async () => {
     execute(set('1'));
-    for (const proposal of (await turn()).proposals) await commit(proposal);
+    for (const proposal of (await iteration()).proposals) await commit(proposal);
     wallMs -= 500_000;
     execute(set('2'));
-    const [later] = (await turn()).proposals;
+    const [later] = (await iteration()).proposals;
     expect(decodeWriteBatch(later?.data ?? new Uint8Array()).timeMs).toBe(1_000_000);
   });
 
   test('the writes of an iteration in which leadership is lost go to the new leader', async () => {
     execute(set('1'));
     router.onEvent({ type: 'view', view: FOLLOWING });
-    expect((await turn()).proposals).toEqual([]);
+    expect((await iteration()).proposals).toEqual([]);
     expect(forwarded.map(({ address }) => address)).toEqual([member(2).clientAddress]);
   });
 });
@@ -349,16 +349,16 @@ describe('a follower', () => {
 
   test('forwards writes to the leader, with the remaining time in whole milliseconds', async () => {
     const write = execute(set('1'), { timeoutMs: 1_000.7 });
-    await turn();
+    await iteration();
     expect(forwarded).toMatchObject([{ address: member(2).clientAddress, request: set('1'), timeoutMs: 1_000 }]);
     forwarded[0]?.resolve({ type: 'set', applied: true, version: 4, old: null });
-    await turn();
+    await iteration();
     expect(write.outcome).toMatchObject({ version: 4 });
   });
 
   test('answers reads from its own store, after requesting a read index', async () => {
     const read = execute(GET);
-    const [ticket] = (await turn()).reads;
+    const [ticket] = (await iteration()).reads;
     router.onEvent({ type: 'read-ready', ticket: ticket ?? 0, index: 1 });
     await scheduler.settle();
     expect(read.outcome).toBeUndefined();
@@ -368,7 +368,7 @@ describe('a follower', () => {
 
   test('retries if the leader has been deposed', async () => {
     const write = execute(set('1'));
-    await turn();
+    await iteration();
     forwarded[0]?.reject(new DcacheError('NO_LEADER', 'not me'));
     router.onEvent({ type: 'view', view: view({ leader: 3 }) });
     await scheduler.advance(100);
@@ -378,7 +378,7 @@ describe('a follower', () => {
 
   test('does not retry a write that may have been applied', async () => {
     const write = execute(set('1'));
-    await turn();
+    await iteration();
     forwarded[0]?.reject(new DcacheError('OUTCOME_UNKNOWN', 'the connection broke'));
     await scheduler.advance(1_000);
     expect(forwarded).toHaveLength(1);
@@ -387,7 +387,7 @@ describe('a follower', () => {
 
   test('does not forward a request that was forwarded to it', async () => {
     const write = execute(set('1'), { forwardedHere: true });
-    await turn();
+    await iteration();
     expect(forwarded).toEqual([]);
     expect(write.outcome).toMatchObject({ code: 'NO_LEADER', outcome: 'not-done' });
   });
@@ -397,17 +397,17 @@ describe('without a leader', () => {
   test('requests wait for the election when enough nodes are up', async () => {
     router.onEvent({ type: 'view', view: view() });
     const [write, read] = [execute(set('1')), execute(GET)];
-    await turn();
+    await iteration();
     expect([write.outcome, read.outcome]).toEqual([undefined, undefined]);
     lead();
-    const { proposals, reads } = await turn();
+    const { proposals, reads } = await iteration();
     expect([proposals.length, reads.length]).toEqual([1, 1]);
   });
 
   test('requests fail immediately if too few are up, with the missing nodes and the remedy', async () => {
     router.onEvent({ type: 'view', view: view({ up: 1, missing: ['n2', 'n3'] }) });
     const write = execute(set('1'));
-    await turn();
+    await iteration();
     expect(write.outcome).toMatchObject({ code: 'NOT_ENOUGH_NODES', outcome: 'not-done' });
     expect(messageOf(write)).toContain('1 of 3 nodes up, 2 needed; down: n2, n3. Start one with');
   });
@@ -415,9 +415,9 @@ describe('without a leader', () => {
   test('requests that wait fail when too few nodes are left', async () => {
     router.onEvent({ type: 'view', view: view() });
     const write = execute(set('1'));
-    await turn();
+    await iteration();
     router.onEvent({ type: 'view', view: view({ up: 1, missing: ['n2', 'n3'] }) });
-    await turn();
+    await iteration();
     expect(write.outcome).toMatchObject({ code: 'NOT_ENOUGH_NODES' });
   });
 
@@ -433,7 +433,7 @@ describe('without a leader', () => {
     router.onEvent({ type: 'obstacle', message: 'n1 belongs to another cluster' });
     router.onEvent({ type: 'view', view: view({ up: 1 }) });
     const write = execute(set('1'));
-    await turn();
+    await iteration();
     expect(messageOf(write)).toContain('this node cannot participate: n1 belongs to another cluster');
     expect(router.notServing).toContain('n1 belongs to another cluster');
   });
@@ -443,7 +443,7 @@ describe('a node that stops', () => {
   test('accepts nothing more, answers what it has accepted, and is drained then', async () => {
     lead();
     const write = execute(set('1'));
-    const { proposals } = await turn();
+    const { proposals } = await iteration();
     let drained = false;
     void router.drain().then(() => (drained = true));
     const late = execute(set('2'));
@@ -466,7 +466,7 @@ describe('a node that stops', () => {
   test('distinguishes unknown outcomes from unapplied writes at the end', async () => {
     lead();
     const [write, read] = [execute(set('1')), execute(GET)];
-    await turn();
+    await iteration();
     router.stop();
     await scheduler.settle();
     expect(write.outcome).toMatchObject({ code: 'OUTCOME_UNKNOWN' });

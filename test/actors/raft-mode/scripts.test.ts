@@ -17,7 +17,7 @@ import { decodeWriteBatch } from '../../../src/store/log/write-batch.js';
 import { KeyEventBuffer } from '../../../src/store/watch/key-event-buffer.js';
 import { KeyWatch } from '../../../src/store/watch/key-watch.js';
 import { CLUSTER, member } from '../../cluster/some-members.js';
-import { longIncrement, scripted, toldBy } from '../../redis/scripts/empty-cache.js';
+import { longIncrement, scripted, replyOf } from '../../redis/scripts/empty-cache.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 import { firstEntryOf } from './first-entry.js';
 
@@ -95,12 +95,12 @@ function execute(request: KvRequest): () => string | undefined {
       ? outcome.code
       : outcome.type === 'increment'
         ? `${outcome.value}`
-        : toldBy(outcome);
+        : replyOf(outcome);
   };
 }
 
 /** Ends the event-loop iteration, and returns the proposals. */
-async function turn(): Promise<Proposals> {
+async function iteration(): Promise<Proposals> {
   await scheduler.settle();
   return submitted.splice(0).flatMap(({ proposals }) => proposals);
 }
@@ -123,7 +123,7 @@ async function confirm(index = applied): Promise<void> {
 
 async function write(text: string): Promise<void> {
   execute(scripted(text, K));
-  await commit(await turn());
+  await commit(await iteration());
 }
 
 const follow = (): void => router.onEvent({ type: 'view', view: { ...LEADING, role: 'follower', leader: 2, term: 2 } });
@@ -138,7 +138,7 @@ const logged = (proposals: Proposals): readonly string[][] =>
 describe('a script', () => {
   test('is logged as its effects', async () => {
     const script = execute(scripted(INCR, K));
-    const proposals = await turn();
+    const proposals = await iteration();
     expect(logged(proposals)).toEqual([['increment']]);
     expect(script()).toBeUndefined();
     await commit(proposals);
@@ -147,18 +147,18 @@ describe('a script', () => {
 
   test('runs again after a concurrent write to its key, once no write is in flight', async () => {
     const write = execute(increment());
-    const inFlight = await turn();
+    const inFlight = await iteration();
     const script = execute(scripted(INCR, K));
-    const tooEarly = await turn();
+    const tooEarly = await iteration();
     await commit(inFlight);
     const others = [execute(increment()), execute(increment())];
-    const overtaking = await turn();
+    const overtaking = await iteration();
     await commit(tooEarly);
     // A write to its key is in flight, so the script waits, and so do later writes.
     const later = execute(increment());
-    expect(await turn()).toEqual([]);
+    expect(await iteration()).toEqual([]);
     await commit(overtaking);
-    const last = await turn();
+    const last = await iteration();
     expect(logged(last)).toEqual([['increment', 'increment']]);
     await commit(last);
     expect([write(), ...others.map((other) => other()), script(), later()]).toEqual(['1', '2', '3', ':4\r\n', '5']);
@@ -167,7 +167,7 @@ describe('a script', () => {
   test('that runs for too long is not logged, and delays none in its batch', async () => {
     const stopped = execute(scripted("redis.call('SET', KEYS[1], 'x') while true do end", K));
     const script = execute(scripted(INCR, K));
-    const proposals = await turn();
+    const proposals = await iteration();
     expect(stopped()).toBeUndefined();
     await confirm();
     expect(stopped()).toMatch(/^-ERR the script takes too much time/);
@@ -177,14 +177,14 @@ describe('a script', () => {
 
   test('is definitely not applied if another leader has replaced its entry', async () => {
     const script = execute(scripted(INCR, K));
-    await commit(await turn(), 2);
+    await commit(await iteration(), 2);
     expect(script()).toBe('NO_LEADER');
   });
 
   test('goes to the next leader if it has not begun', async () => {
     const script = execute(scripted(INCR, K));
     router.onEvent({ type: 'view', view: { ...LEADING, role: 'follower', leader: 2, term: 2 } });
-    await turn();
+    await iteration();
     expect(forwarded).toMatchObject([{ type: 'transaction', script: { readsOnly: false } }]);
     expect(script()).toBeUndefined();
   });
@@ -193,7 +193,7 @@ describe('a script', () => {
 describe('scripts', () => {
   test('for the same key are one transaction, in their order', async () => {
     const scripts = Array.from({ length: 5 }, () => execute(scripted(INCR, K)));
-    const proposals = await turn();
+    const proposals = await iteration();
     expect(logged(proposals)).toEqual([[Array(5).fill('increment').join(' ')]]);
     await commit(proposals);
     expect(scripts.map((script) => script())).toEqual([':1\r\n', ':2\r\n', ':3\r\n', ':4\r\n', ':5\r\n']);
@@ -201,7 +201,7 @@ describe('scripts', () => {
 
   test('for other keys run concurrently', async () => {
     const scripts = ['a', 'b'].map((key) => execute(scripted(INCR, { keys: [key] })));
-    const proposals = await turn();
+    const proposals = await iteration();
     expect(logged(proposals)).toEqual([['increment', 'increment']]);
     await commit(proposals);
     expect(scripts.map((script) => script())).toEqual([':1\r\n', ':1\r\n']);
@@ -209,7 +209,7 @@ describe('scripts', () => {
 
   test('that a later one connects are one transaction with it', async () => {
     const scripts = [['a'], ['b'], ['b', 'a'], ['b'], ['c']].map((keys) => execute(scripted(INCR, { keys })));
-    const proposals = await turn();
+    const proposals = await iteration();
     expect(logged(proposals)).toEqual([['increment', Array(4).fill('increment').join(' ')]]);
     await commit(proposals);
     expect(scripts.map((script) => script())).toEqual([':1\r\n', ':1\r\n', ':2\r\n', ':3\r\n', ':1\r\n']);
@@ -217,14 +217,14 @@ describe('scripts', () => {
 
   test('wait for one before them that has a key in common, and go together then', async () => {
     const first = execute(scripted(INCR, K));
-    const under = await turn();
+    const under = await iteration();
     const both = execute(
       scripted("return redis.call('INCR', KEYS[1]) + redis.call('INCR', KEYS[2])", { keys: ['k', 'l'] }),
     );
     const other = execute(scripted(INCR, { keys: ['l'] }));
-    expect(await turn()).toEqual([]);
+    expect(await iteration()).toEqual([]);
     await commit(under);
-    const together = await turn();
+    const together = await iteration();
     expect(together).toHaveLength(1);
     await commit(together);
     expect([first(), both(), other()]).toEqual([':1\r\n', ':3\r\n', ':2\r\n']);
@@ -234,10 +234,10 @@ describe('scripts', () => {
     const text =
       "redis.call('SET', KEYS[1], string.rep('x', 600000)) return redis.call('SET', KEYS[2], string.rep('x', 300000))";
     const scripts = ['a', 'b'].map((key) => execute(scripted(text, { keys: [key, 'common'] })));
-    const first = await turn();
+    const first = await iteration();
     await commit(first);
     expect(scripts.map((script) => script())).toEqual(['+OK\r\n', undefined]);
-    await commit(await turn());
+    await commit(await iteration());
     expect(scripts.map((script) => script())).toEqual(['+OK\r\n', '+OK\r\n']);
   });
 });
@@ -247,13 +247,13 @@ describe('a read-only script', () => {
 
   test('runs on a follower once that has applied the read index', async () => {
     execute(increment());
-    const inFlight = await turn();
+    const inFlight = await iteration();
     follow();
     const script = execute(scripted(GET, READ_ONLY));
     await confirm(applied + 1);
     expect(script()).toBeUndefined();
     await commit(inFlight);
-    expect([script(), forwarded, await turn()]).toEqual(['$1\r\n1\r\n', [], []]);
+    expect([script(), forwarded, await iteration()]).toEqual(['$1\r\n1\r\n', [], []]);
   });
 
   test('counts a TTL down by the clock, but sees no expiry before the log has it', async () => {
@@ -272,9 +272,9 @@ describe('a read-only script', () => {
     const request = scripted(GET, READ_ONLY);
     const long = { ...request, script: { program: asLongProgram(request.script.program), readsOnly: true } };
     const script = execute(long);
-    expect([await turn(), script()]).toEqual([[], undefined]);
+    expect([await iteration(), script()]).toEqual([[], undefined]);
     await confirm();
-    expect([await turn(), script()]).toEqual([[], NIL]);
+    expect([await iteration(), script()]).toEqual([[], NIL]);
     follow();
     execute(long);
     expect(forwarded).toEqual([long]);
@@ -284,34 +284,34 @@ describe('a read-only script', () => {
 describe('a script that turns out to write nothing', () => {
   test('is not logged, and is answered after the read index', async () => {
     const script = execute(scripted(POP, K));
-    expect([await turn(), script()]).toEqual([[], undefined]);
+    expect([await iteration(), script()]).toEqual([[], undefined]);
     await confirm();
-    expect([await turn(), script()]).toEqual([[], NIL]);
+    expect([await iteration(), script()]).toEqual([[], NIL]);
   });
 
   test('runs once more if its key has changed by then, and needs no second confirmation', async () => {
     execute(increment());
-    const inFlight = await turn();
+    const inFlight = await iteration();
     const script = execute(scripted(GET, K));
-    await turn();
+    await iteration();
     await commit(inFlight);
     await confirm();
-    expect([script(), questions, await turn()]).toEqual(['$1\r\n1\r\n', [], []]);
+    expect([script(), questions, await iteration()]).toEqual(['$1\r\n1\r\n', [], []]);
   });
 
   test('is logged if it writes when it runs again', async () => {
     const script = execute(scripted(POP, K));
-    await turn();
+    await iteration();
     await write("redis.call('LPUSH', KEYS[1], 'a')");
     await confirm();
     expect(script()).toBeUndefined();
-    await commit(await turn());
+    await commit(await iteration());
     expect(script()).toBe('$1\r\na\r\n');
   });
 
   test('is definitely not done if the confirmation never comes', async () => {
     const script = execute(scripted(POP, K));
-    await turn();
+    await iteration();
     router.stop();
     expect(script()).toBe('SHUTTING_DOWN');
   });
@@ -320,7 +320,7 @@ describe('a script that turns out to write nothing', () => {
     await write("redis.call('SET', KEYS[1], 'v', 'PX', 1000)");
     clockAheadMs = 1_000;
     const script = execute(scripted(GET, K));
-    await commit(await turn());
+    await commit(await iteration());
     expect(script()).toBe(NIL);
   });
 
@@ -328,23 +328,23 @@ describe('a script that turns out to write nothing', () => {
     const remove = scripted("return redis.call('DEL', KEYS[1])", K);
     const script = execute(remove);
     await confirm();
-    expect([script(), await turn()]).toEqual([':0\r\n', []]);
+    expect([script(), await iteration()]).toEqual([':0\r\n', []]);
     execute({ type: 'get', key: Buffer.from('k'), notesMiss: true });
     await confirm();
     execute(remove);
-    expect(logged(await turn())).toEqual([['delete']]);
+    expect(logged(await iteration())).toEqual([['delete']]);
   });
 
   test('is not assumed of a push and a pop that cancel out', async () => {
     const scripts = ["return redis.call('LPUSH', KEYS[1], 'a')", POP].map((text) => execute(scripted(text, K)));
-    await commit(await turn());
+    await commit(await iteration());
     expect(scripts.map((script) => script())).toEqual([':1\r\n', '$1\r\na\r\n']);
   });
 
   test('is not stopped because of uncommitted writes', async () => {
     execute(scripted(INCR, K));
     const script = execute(scripted("while redis.call('EXISTS', KEYS[1]) == 1 do end return 7", K));
-    await commit(await turn(), 2);
+    await commit(await iteration(), 2);
     await confirm();
     expect(script()).toBeUndefined();
   });
@@ -353,27 +353,27 @@ describe('a script that turns out to write nothing', () => {
 describe('a long script', () => {
   test('lets writes pass, restarts after one to its key, and delays scripts for that key', async () => {
     const long = execute(longIncrement());
-    await turn();
+    await iteration();
     router.onEvent({ type: 'read-ready', ticket: questions.pop() ?? 0, index: applied });
     const all = [long, ...[increment(), scripted(INCR, K)].map(execute)];
-    await commit(await turn());
+    await commit(await iteration());
     expect(all.map((each) => each())).toEqual([undefined, '1', undefined]);
-    await commit(await turn());
-    await commit(await turn());
+    await commit(await iteration());
+    await commit(await iteration());
     expect(all.map((each) => each())).toEqual([':2\r\n', '1', ':3\r\n']);
   });
 
   test('does nothing where another entry has come before it in the log, and runs again', async () => {
     const script = execute(longIncrement());
     await confirm();
-    const proposals = await turn();
+    const proposals = await iteration();
     router.onEvent({
       type: 'committed',
       entries: [{ term: 1, index: ++applied, type: 'normal', data: new Uint8Array() }],
     });
     await commit(proposals);
     expect(script()).toBeUndefined();
-    await commit(await turn());
+    await commit(await iteration());
     expect(script()).toBe(':1\r\n');
   });
 });
@@ -414,12 +414,12 @@ describe('expiry', () => {
     await write("redis.call('SET', KEYS[1], 1, 'PX', 20)");
     const early = scan();
     await confirm();
-    expect([early(), await turn()]).toEqual([['k'], []]);
+    expect([early(), await iteration()]).toEqual([['k'], []]);
     await scheduler.advance(30);
     const late = scan();
     await confirm();
     expect(late()).toBeUndefined();
-    await commit(await turn());
+    await commit(await iteration());
     await confirm();
     expect(late()).toEqual([]);
   });

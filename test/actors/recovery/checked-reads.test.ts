@@ -5,7 +5,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { ALWAYS, FOREVER, type KvRequest } from '../../../src/store/requests.js';
 import { RecordView } from '../../../src/store/segments/record.js';
-import { applyAll, life, newMap } from '../../cluster/some-maps.js';
+import { applyAll, incarnationOf, newMap } from '../../cluster/some-maps.js';
 import { VirtualNodes, type Outcome } from '../ecc/virtual-nodes.js';
 
 const [K, M] = [3, 2];
@@ -32,7 +32,7 @@ const all = (requests: readonly KvRequest[]): Promise<Outcome[]> =>
 
 beforeEach(async () => {
   cluster = new VirtualNodes(K + M);
-  await cluster.tellMap(5, MAP);
+  await cluster.updateMap(5, MAP);
   await all(KEYS.map((key) => set(key, valueOf(key))));
   await cluster.scheduler.advance(200);
 });
@@ -119,8 +119,10 @@ describe.each(PARTS)('when bits have flipped in %s', (_, part) => {
 
 test('an acting primary reads nothing wrong from the segments that it has rebuilt', async () => {
   cluster.kill(2);
-  const without = MAP.groups.map(({ id }) => ({ type: 'remove', group: id, epoch: 1, member: life(2) }) as const);
-  await cluster.tellMap(6, applyAll(MAP, without));
+  const without = MAP.groups.map(
+    ({ id }) => ({ type: 'remove', group: id, epoch: 1, member: incarnationOf(2) }) as const,
+  );
+  await cluster.updateMap(6, applyAll(MAP, without));
   await expectValues();
   expect(flip(3, ({ keyEnd }) => keyEnd + 5)).toBeGreaterThan(20);
   await expectValues();

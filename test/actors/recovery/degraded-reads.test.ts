@@ -21,15 +21,15 @@ import { seedOfCluster, SipKeyHash } from '../../../src/store/index/key-hash.js'
 import { STANDARD_LAYOUT } from '../../../src/store/segments/layout.js';
 import { SegmentStore } from '../../../src/store/segments/segment-store.js';
 import { SlabPool } from '../../../src/store/segments/slab-pool.js';
-import { life } from '../../cluster/some-maps.js';
+import { incarnationOf } from '../../cluster/some-maps.js';
 import { CLUSTER } from '../../cluster/some-members.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 const SEGMENTS = 6;
 const codec = new ErasureCodec(erasureCode(2, 2), loopKernel);
 /** In group 0, n1 and n2 hold data, n3 is this node, and n4 holds the other parity shards. n1 is down. */
-const DATA_HOLDER = life(2);
-const PARITY_HOLDER = life(4);
+const DATA_HOLDER = incarnationOf(2);
+const PARITY_HOLDER = incarnationOf(4);
 
 type Shards = Pick<ShardReply, 'data' | 'parity'>;
 
@@ -120,7 +120,7 @@ function newReads(cacheBytes?: number): DegradedReads {
     onWrong: (_, givers) => suspects.push(givers),
   });
   return new DegradedReads({
-    self: life(3).nodeId,
+    self: incarnationOf(3).nodeId,
     group: 0,
     k: 2,
     replica: {
@@ -159,7 +159,7 @@ async function answer(node: 2 | 4, change: (shards: Shards) => Shards = (shards)
   for (const { to, request } of [...asked]) {
     if (to !== `n${node}`) continue;
     const { group, requestId, stripe } = request;
-    questions.onReply(life(node), {
+    questions.onReply(incarnationOf(node), {
       type: 'shard-reply',
       group,
       requestId,

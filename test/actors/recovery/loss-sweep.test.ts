@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import type { ClusterMap } from '../../../src/cluster/map/cluster-map.js';
 import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
 import { ALWAYS, FOREVER, type KvRequest } from '../../../src/store/requests.js';
-import { applyAll, life, newMap } from '../../cluster/some-maps.js';
+import { applyAll, incarnationOf, newMap } from '../../cluster/some-maps.js';
 import { VirtualNodes } from '../ecc/virtual-nodes.js';
 
 const MAP = newMap(3, 2);
@@ -30,12 +30,18 @@ function keysAt(position: number, count: number): string[] {
 /** Declares the loss of group 0. The other groups restart empty, so that only group 0 is examined. */
 function lossOf(dead: readonly number[], survivors: readonly number[]): ClusterMap {
   const lost = applyAll(MAP, [
-    { type: 'accept-loss', group: 0, epoch: 1, survivors: survivors.map((number) => life(number)), beginners: [] },
+    {
+      type: 'accept-loss',
+      group: 0,
+      epoch: 1,
+      survivors: survivors.map((number) => incarnationOf(number)),
+      beginners: [],
+    },
   ]);
-  const lives = [1, 2, 3, 4, 5].map((number) => life(number, dead.includes(number) ? 2 : 1));
+  const incarnations = [1, 2, 3, 4, 5].map((number) => incarnationOf(number, dead.includes(number) ? 2 : 1));
   const groups = lost.groups.map((group) => {
     if (group.id === 0) return group;
-    const inSync = group.holders.flatMap((id) => lives.filter(({ nodeId }) => nodeId === id));
+    const inSync = group.holders.flatMap((id) => incarnations.filter(({ nodeId }) => nodeId === id));
     return { ...group, inSync, epoch: 2, logStarts: [9, 9, 9] };
   });
   return { ...lost, groups };
@@ -52,7 +58,7 @@ interface Written {
  */
 async function lose(cluster: VirtualNodes, dead: readonly number[], counts: readonly number[]): Promise<Written[]> {
   const survivors = [1, 2, 3, 4, 5].filter((number) => !dead.includes(number));
-  await cluster.tellMap(5, MAP);
+  await cluster.updateMap(5, MAP);
   const written = counts.flatMap((count, position) => keysAt(position, count).map((key) => ({ position, key })));
   for (const { key } of written) void cluster.execute(1, set(key, valueOf(key)), 0);
   await cluster.scheduler.advance(500);
@@ -99,7 +105,7 @@ test('with both parity holders left, stripes with two unknowns are kept, those w
 
 test('if another survivor dies during the sweep, only what remains decodable is kept', async () => {
   const cluster = new VirtualNodes(5);
-  await cluster.tellMap(5, MAP);
+  await cluster.updateMap(5, MAP);
   const keys = [0, 1, 2].flatMap((position) => keysAt(position, [120, 60, 60][position] ?? 0));
   for (const key of keys) void cluster.execute(1, set(key, valueOf(key)), 0);
   await cluster.scheduler.advance(500);
@@ -109,7 +115,9 @@ test('if another survivor dies during the sweep, only what remains decodable is 
   // Two of the three rounds are over.
   await cluster.scheduler.advance(1_500);
   cluster.kill(4);
-  const second = applyAll(first, [{ type: 'accept-loss', group: 0, epoch: 2, survivors: [life(5)], beginners: [] }]);
+  const second = applyAll(first, [
+    { type: 'accept-loss', group: 0, epoch: 2, survivors: [incarnationOf(5)], beginners: [] },
+  ]);
   // n4 keeps its positions in the other groups, which are empty.
   await cluster.revive(4, 7, second);
   await cluster.scheduler.advance(8_000);

@@ -32,7 +32,7 @@ async function write(keys: readonly string[], bytes: number): Promise<void> {
 async function start(clusterVersion: number): Promise<void> {
   cluster = new VirtualNodes(3);
   cluster.clusterVersion = clusterVersion;
-  await cluster.tellMap(5, MAP);
+  await cluster.updateMap(5, MAP);
   // The other data position of the group fills the same stripes.
   await write(
     Array.from({ length: 3_000 }, (_, i) => `other ${i}`),

@@ -8,7 +8,7 @@ import { bytesEqual } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { ScrubProgress } from '../../../src/service/scrub-run.js';
 import { ALWAYS, FOREVER, type KvRequest } from '../../../src/store/requests.js';
-import { applyAll, life, newMap } from '../../cluster/some-maps.js';
+import { applyAll, incarnationOf, newMap } from '../../cluster/some-maps.js';
 import { VirtualNodes } from '../ecc/virtual-nodes.js';
 
 const [K, M] = [3, 2];
@@ -44,7 +44,7 @@ let cluster: VirtualNodes;
 
 beforeEach(async () => {
   cluster = new VirtualNodes(NODES);
-  await cluster.tellMap(5, MAP);
+  await cluster.updateMap(5, MAP);
   for (let i = 0; i < KEYS; i++) void cluster.execute(1 + (i % NODES), set(i), 0);
   await cluster.scheduler.advance(500);
 });
@@ -145,9 +145,9 @@ describe('a scrub', () => {
     cluster.kill(2);
     const without = applyAll(
       MAP,
-      MAP.groups.map(({ id }) => ({ type: 'remove', group: id, epoch: 1, member: life(2) }) as const),
+      MAP.groups.map(({ id }) => ({ type: 'remove', group: id, epoch: 1, member: incarnationOf(2) }) as const),
     );
-    await cluster.tellMap(6, without);
+    await cluster.updateMap(6, without);
     const isRight = flip(
       shards().find(({ kind, node }) => kind === 'parity' && node === 4),
       5,
@@ -160,7 +160,9 @@ describe('a scrub', () => {
     const all = shards();
     const data = all.find(({ kind, node }) => kind === 'data' && node === 1);
     flip(data, 4_000);
-    const removed = [2, 3, 4].filter((node) => MAP.groups[data?.group ?? 0]?.holders.includes(life(node).nodeId));
+    const removed = [2, 3, 4].filter((node) =>
+      MAP.groups[data?.group ?? 0]?.holders.includes(incarnationOf(node).nodeId),
+    );
     // More than m are unavailable: the other nodes of the stripe are silent for a while.
     for (const node of removed) cluster.node(node).isUp = false;
     expect(await scrub(1)).toMatchObject({ mended: 0, unmended: 1 });
@@ -173,7 +175,7 @@ describe('a scrub', () => {
   test('is refused without parity', async () => {
     const alone = new VirtualNodes(2);
     expect(() => alone.node(1).side.scrub()).toThrow(expect.objectContaining({ code: 'NO_LEADER' }));
-    await alone.tellMap(5, newMap(2, 0));
+    await alone.updateMap(5, newMap(2, 0));
     expect(() => alone.node(1).side.scrub()).toThrow(DcacheError);
     expect(() => alone.node(1).side.scrub()).toThrow(/has no parity \(m = 0\).*--m 1 or more/);
   });
@@ -183,9 +185,9 @@ test('a degraded read that meets a damaged shard has its holder repair it', asyn
   cluster.kill(2);
   const without = applyAll(
     MAP,
-    MAP.groups.map(({ id }) => ({ type: 'remove', group: id, epoch: 1, member: life(2) }) as const),
+    MAP.groups.map(({ id }) => ({ type: 'remove', group: id, epoch: 1, member: incarnationOf(2) }) as const),
   );
-  await cluster.tellMap(6, without);
+  await cluster.updateMap(6, without);
   const damaged = shards().filter(({ kind, node }) => kind === 'data' && node === 3);
   const areRight = damaged.map((shard) => flip(shard, 1234));
   await expectValues();

@@ -13,16 +13,16 @@ beforeEach(() => {
   scheduler = new VirtualScheduler();
 });
 
-/** @param looks The results of successive checks, by stripe. The last one repeats. */
-async function scrub(looks: readonly (readonly (readonly Finding[])[])[]): Promise<ScrubProgress | undefined> {
-  const seen = looks.map(() => 0);
+/** @param checks The results of successive checks, by stripe. The last one repeats. */
+async function scrub(checks: readonly (readonly (readonly Finding[])[])[]): Promise<ScrubProgress | undefined> {
+  const seen = checks.map(() => 0);
   const group = {
     group: 0,
     isBusy: false,
     owing: () => [],
-    stripes: () => looks.map((_, stripe) => stripe),
+    stripes: () => checks.map((_, stripe) => stripe),
     check: (stripe: number) => {
-      const of = looks[stripe] ?? [];
+      const of = checks[stripe] ?? [];
       const findings = of[Math.min(seen[stripe] ?? 0, of.length - 1)] ?? [];
       seen[stripe] = (seen[stripe] ?? 0) + 1;
       return Promise.resolve({ findings, bytes: 100 });
@@ -69,6 +69,6 @@ test('a repair in the first check counts, although the second finds no damage', 
 });
 
 test('what cannot be checked for long is reported, however much it is', async () => {
-  const looks = Array.from({ length: 100 }, () => [['unchecked'] as const]);
-  expect(await scrub(looks)).toMatchObject({ stripesDone: 100, shards: 100, unchecked: 100 });
+  const checks = Array.from({ length: 100 }, () => [['unchecked'] as const]);
+  expect(await scrub(checks)).toMatchObject({ stripesDone: 100, shards: 100, unchecked: 100 });
 });

@@ -12,7 +12,7 @@ beforeEach(() => {
  * Traces an event-loop iteration with that many reads: r for a read, s for a send, and a bar for the end of the poll
  * phase.
  */
-function turn(reads: number): string {
+function iteration(reads: number): string {
   let seen = '';
   const take = (): void => {
     gathering.add(() => (seen += 's'));
@@ -24,24 +24,24 @@ function turn(reads: number): string {
   return seen;
 }
 
-const turns = (count: number, reads: number): string[] => Array.from({ length: count }, () => turn(reads));
+const iterations = (count: number, reads: number): string[] => Array.from({ length: count }, () => iteration(reads));
 
 test('a busy thread sends once per iteration', () => {
-  expect(new Set(turns(50, 2))).toEqual(new Set(['rr|ss']));
+  expect(new Set(iterations(50, 2))).toEqual(new Set(['rr|ss']));
 });
 
 test('a thread with one request at a time soon sends at the end of the read', () => {
-  expect(turns(5, 1)).toEqual(['r|s', 'r|s', 'r|s', 'rs|', 'rs|']);
-  expect(turns(99, 1).filter((seen) => seen === 'r|s')).toHaveLength(3);
+  expect(iterations(5, 1)).toEqual(['r|s', 'r|s', 'r|s', 'rs|', 'rs|']);
+  expect(iterations(99, 1).filter((seen) => seen === 'r|s')).toHaveLength(3);
 });
 
 test('it gathers again when it has become busy', () => {
-  turns(5, 1);
-  expect(new Set(turns(50, 4).slice(10))).toEqual(new Set(['rrrr|ssss']));
+  iterations(5, 1);
+  expect(new Set(iterations(50, 4).slice(10))).toEqual(new Set(['rrrr|ssss']));
 });
 
 test('a task that keeps adding itself lets the iteration end, and continues in the next', () => {
-  turns(5, 1);
+  iterations(5, 1);
   let runs = 0;
   const again = (): void => {
     runs++;
@@ -49,6 +49,6 @@ test('a task that keeps adding itself lets the iteration end, and continues in t
   };
   gathering.read(() => gathering.add(again), undefined);
   expect(runs).toBe(4);
-  turn(0);
+  iteration(0);
   expect(runs).toBe(8);
 });

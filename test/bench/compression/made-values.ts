@@ -94,8 +94,8 @@ export class MadeValues {
     };
   }
 
-  private list<T>(most: number, make: () => T): T[] {
-    return Array.from({ length: 1 + this.prng.below(most) }, make);
+  private list<T>(maximum: number, make: () => T): T[] {
+    return Array.from({ length: 1 + this.prng.below(maximum) }, make);
   }
 
   private words(count: number): string {

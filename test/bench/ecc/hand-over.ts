@@ -84,7 +84,7 @@ async function measureMode(
 async function restartAll(
   cluster: ProcessCluster,
   client: DcacheClient<Buffer>,
-  tell: (phase: Phase, sample: Sample) => void,
+  notify: (phase: Phase, sample: Sample) => void,
 ): Promise<void> {
   await untilWhole(cluster);
   const lanes = Array.from({ length: LANES }, (_, lane) => {
@@ -94,7 +94,7 @@ async function restartAll(
       isWriter ? client.set(keyOf(SIZE, at(n)), valueOf(SIZE, n)) : client.get(keyOf(SIZE, at(n))),
     );
   });
-  const look = (): { stallMs: number; failures: string[] } => ({
+  const check = (): { stallMs: number; failures: string[] } => ({
     stallMs: Math.max(...lanes.map((lane) => lane.takeLongestMs())),
     failures: lanes.flatMap(({ failures }) => failures.splice(0)),
   });
@@ -105,9 +105,9 @@ async function restartAll(
     await work();
     const tookMs = performance.now() - beganAtMs;
     if (phase !== 'nothing') await pause(QUIET_MS);
-    const sample = { ...look(), tookMs };
+    const sample = { ...check(), tookMs };
     all.push(sample);
-    tell(phase, sample);
+    notify(phase, sample);
   };
   await measured('nothing', () => pause(QUIET_MS));
   for (const nodeId of cluster.founders) {
@@ -123,7 +123,7 @@ async function restartAll(
       await untilWhole(cluster);
     });
   }
-  tell('rolling restart', {
+  notify('rolling restart', {
     stallMs: Math.max(...all.map(({ stallMs }) => stallMs)),
     tookMs: performance.now() - startedAtMs,
     failures: all.flatMap(({ failures }) => failures),

@@ -124,7 +124,7 @@ async function choose(cluster: ProcessCluster, victim: Victim): Promise<Choice> 
   const quiet = Array.from({ length: QUIET_KEYS }, (_, i) => keyOf(SIZE, BUSY_KEYS + i));
   for (const written of quiet) {
     const roles = rolesFor(report, written);
-    const fits = victim === 'backup' ? roles.backups.includes(nodeId) : roles.primary === nodeId;
+    const fits = victim === 'backup' ? roles.replicas.includes(nodeId) : roles.primary === nodeId;
     const read = quiet.find((key) => key !== written && rolesFor(report, key).partition === roles.partition);
     if (fits && read !== undefined) return { nodeId, written, read };
   }
@@ -134,12 +134,12 @@ async function choose(cluster: ProcessCluster, victim: Victim): Promise<Choice> 
 interface Roles {
   readonly partition: string;
   readonly primary: string;
-  readonly backups: readonly string[];
+  readonly replicas: readonly string[];
 }
 
 function rolesFor({ map }: ClusterReport, key: Buffer): Roles {
   const { group, position } = partitionOfSlot(slotOf(key), map?.groups.length ?? 0, map?.k ?? 0);
   const positions = map?.groups[group]?.positions ?? [];
-  const backups = positions.filter(({ role }) => role === 'parity').map(({ holder }) => holder);
-  return { partition: `${group}/${position}`, primary: positions[position]?.primary ?? '', backups };
+  const replicas = positions.filter(({ role }) => role === 'parity').map(({ holder }) => holder);
+  return { partition: `${group}/${position}`, primary: positions[position]?.primary ?? '', replicas };
 }

@@ -12,7 +12,7 @@ const MIB = 1024 * 1024;
 const MAX_OF_RAFT = 0.6;
 
 /** The largest ratio to the lower bound that the design allows for a value size. Smaller values have no target. */
-function mostOfFloor(valueBytes: number): number | undefined {
+function maxRatioToBound(valueBytes: number): number | undefined {
   if (valueBytes >= 1024) return 1.15;
   return valueBytes >= 100 ? 1.6 : undefined;
 }
@@ -28,7 +28,7 @@ export function memoryTable(rows: readonly MemoryRow[]): string {
       row.floor.toFixed(1),
       row.ecc.toFixed(1),
       row.raft.toFixed(1),
-      judged(row.eccToFloor, mostOfFloor(row.valueBytes)),
+      judged(row.eccToFloor, maxRatioToBound(row.valueBytes)),
       judged(row.eccToRaft, MAX_OF_RAFT),
       `${(row.eccResidentBytes / MIB).toFixed(0)} / ${(row.raftResidentBytes / MIB).toFixed(0)}`,
     ]),
@@ -105,6 +105,8 @@ export function handOverTable(rows: readonly HandOverRow[]): string {
 }
 
 /** "1.08" or "1.72 (above 1.60)" */
-function judged(ratio: number, most: number | undefined): string {
-  return most === undefined || ratio <= most ? ratio.toFixed(2) : `${ratio.toFixed(2)} (above ${most.toFixed(2)})`;
+function judged(ratio: number, maximum: number | undefined): string {
+  return maximum === undefined || ratio <= maximum
+    ? ratio.toFixed(2)
+    : `${ratio.toFixed(2)} (above ${maximum.toFixed(2)})`;
 }

@@ -7,7 +7,7 @@ import { shardCountsOf } from './grow.js';
 import type { PhaseFigures } from './steady-load.js';
 
 export function phasesTable(phases: readonly PhaseFigures[]): string {
-  const told = (failed: PhaseFigures['failed']): string =>
+  const reported = (failed: PhaseFigures['failed']): string =>
     Object.entries(failed)
       .map(([code, count]) => `${count} ${code}`)
       .join(', ') || '0';
@@ -17,7 +17,7 @@ export function phasesTable(phases: readonly PhaseFigures[]): string {
       phase,
       seconds.toFixed(1),
       requests,
-      told(failed),
+      reported(failed),
       missing,
       p50Ms.toFixed(1),
       p99Ms.toFixed(1),
@@ -57,8 +57,8 @@ export function capacityTable(taken: readonly [Taken, Taken]): string {
     ['nodes', 'groups', 'taken', 's', 'held by the fullest', 'by the emptiest'],
     taken.map(({ nodes, groups, bytes, seconds, report }) => {
       const held = report.nodes.map((node) => node.bytes);
-      const [most, least] = [Math.max(...held), Math.min(...held)];
-      return [nodes, groups, presentBytes(bytes), seconds.toFixed(0), presentBytes(most), presentBytes(least)];
+      const [maximum, minimum] = [Math.max(...held), Math.min(...held)];
+      return [nodes, groups, presentBytes(bytes), seconds.toFixed(0), presentBytes(maximum), presentBytes(minimum)];
     }),
   );
   const [before, after] = taken;

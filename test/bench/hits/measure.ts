@@ -48,11 +48,11 @@ interface Limit {
 
 export async function measureShape(plan: Plan, print: (line: string) => void, signal: AbortSignal): Promise<Row[]> {
   const { size, valkey } = plan;
-  const mostKeys = Math.ceil((RS_3_2.k * plan.maxMemoryBytes) / (size.keyBytes + size.valueBytes));
-  const trace = new Trace(Math.ceil(mostKeys * plan.keySpace), plan.exponent);
+  const maxKeys = Math.ceil((RS_3_2.k * plan.maxMemoryBytes) / (size.keyBytes + size.valueBytes));
+  const trace = new Trace(Math.ceil(maxKeys * plan.keySpace), plan.exponent);
   print('dcache');
   const dcache = await using(startDcache(size, plan.maxMemoryBytes, plan.program), async (cache) => {
-    await prefill(cache, trace.recentKeys(mostKeys), signal);
+    await prefill(cache, trace.recentKeys(maxKeys), signal);
     print('dcache is full');
     return replay(cache, trace, plan.reads, Infinity, signal);
   });

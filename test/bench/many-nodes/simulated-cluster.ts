@@ -107,10 +107,10 @@ export class SimulatedCluster {
   }
 
   /** Returns the time until the condition holds, in ms, or undefined on a timeout. */
-  runUntil(isSo: () => boolean, mostMs: number): { readonly tookMs: number | undefined; readonly work: Work } {
+  runUntil(isSo: () => boolean, maxMs: number): { readonly tookMs: number | undefined; readonly work: Work } {
     const sinceMs = this.nowMs;
     let [busyMs, heartbeats, commands] = [0, 0, 0];
-    while (!isSo() && this.nowMs - sinceMs < mostMs) {
+    while (!isSo() && this.nowMs - sinceMs < maxMs) {
       const work = this.run(100);
       busyMs += work.busyMs / 10;
       heartbeats += work.heartbeats / 10;

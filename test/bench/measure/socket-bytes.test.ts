@@ -16,9 +16,9 @@ describe('the output of ss', () => {
   it('is accumulated between samples, with the traffic to other nodes separate', () => {
     const meter = new TrafficMeter();
     const pids = new Set([7, 8]);
-    const look = (...lines: string[]) => meter.advance(parseSockets(lines.join('\n')), pids);
-    look(LINE(7, 'a:1', 'b:2', 100, 10), LINE(8, 'b:2', 'a:1', 10, 100), LINE(7, 'a:3', 'c:4', 5, 5));
-    const traffic = look(
+    const check = (...lines: string[]) => meter.advance(parseSockets(lines.join('\n')), pids);
+    check(LINE(7, 'a:1', 'b:2', 100, 10), LINE(8, 'b:2', 'a:1', 10, 100), LINE(7, 'a:3', 'c:4', 5, 5));
+    const traffic = check(
       LINE(7, 'a:1', 'b:2', 400, 30),
       LINE(8, 'b:2', 'a:1', 30, 400),
       LINE(7, 'a:9', 'c:4', 50, 1), // to a client, opened since

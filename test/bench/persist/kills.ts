@@ -62,7 +62,7 @@ class Trial {
     await this.untilSaved(persist);
     const numbers = [...acknowledgedAtMs.keys()];
     const missing = await this.differing(numbers, (n, value) => value.equals(this.laterValueOf(n)));
-    const oldestMs = missing.reduce((most, n) => Math.max(most, killedAtMs - (acknowledgedAtMs.get(n) ?? 0)), 0);
+    const oldestMs = missing.reduce((maximum, n) => Math.max(maximum, killedAtMs - (acknowledgedAtMs.get(n) ?? 0)), 0);
     return [persist, `${numbers.length}`, `${missing.length}`, oldestMs.toFixed(0), serving];
   }
 

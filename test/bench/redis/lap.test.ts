@@ -13,7 +13,7 @@ afterEach(() => {
 });
 
 /** A system that gives every batch the same answer. */
-async function systemThatSays(answer: string, shape: RequestShape): Promise<{ port: number; sockets: Socket[] }> {
+async function systemThatReplies(answer: string, shape: RequestShape): Promise<{ port: number; sockets: Socket[] }> {
   const batchBytes = new RequestBatch(shape, DEPTH).bytes.length;
   const sockets: Socket[] = [];
   const server = createServer((socket) => {
@@ -40,7 +40,7 @@ async function outcomeOf(
   answer: string,
   shape: RequestShape,
 ): Promise<Pick<LapResult, 'answered' | 'failed' | 'failure'>> {
-  const { answered, failed, failure } = await lapOn([(await systemThatSays(answer, shape)).port], shape);
+  const { answered, failed, failure } = await lapOn([(await systemThatReplies(answer, shape)).port], shape);
   return { answered, failed, failure };
 }
 
@@ -68,7 +68,7 @@ describe('a lap', () => {
   });
 
   it('fails when a connection is closed, and when there are more replies than requests', async () => {
-    const { port, sockets } = await systemThatSays('', SETS);
+    const { port, sockets } = await systemThatReplies('', SETS);
     const lap = lapOn([port], SETS);
     const closed = expect(lap).rejects.toThrow(`127.0.0.1:${port} has closed the connection`);
     await expect.poll(() => sockets.length).toBe(1);
@@ -78,7 +78,7 @@ describe('a lap', () => {
   });
 
   it('spreads its connections over the endpoints of a system', async () => {
-    const systems = await Promise.all([1, 2, 3].map(() => systemThatSays('+OK\r\n+OK\r\n+OK\r\n', SETS)));
+    const systems = await Promise.all([1, 2, 3].map(() => systemThatReplies('+OK\r\n+OK\r\n+OK\r\n', SETS)));
     await lapOn(
       systems.map(({ port }) => port),
       SETS,

@@ -10,7 +10,7 @@ const COPIES = [2, 3] as const;
 export function progressLine(row: Measurement): string {
   const parts = partsOf([row]).map((part) => `${part} ${mib(partOf(row, part))}`);
   const memory = `resident ${mib(residentOf(row))} MiB, peak ${mib(row.peakBytes)}`;
-  return `${row.name}: ${memory}; ${parts.join(', ')}; outside at most ${mib(mostOutside(row))} per node; ${rateOf(row)} ops/s`;
+  return `${row.name}: ${memory}; ${parts.join(', ')}; outside at most ${mib(maxOutside(row))} per node; ${rateOf(row)} ops/s`;
 }
 
 export function residentTable(rows: readonly Measurement[]): string {
@@ -38,7 +38,7 @@ export function partsTable(rows: readonly Measurement[]): string {
   const parts = partsOf(rows);
   const cells = rows.map((row) => {
     const outside = sum(row.nodes, ({ outsideBytes }) => outsideBytes);
-    const sizes = [residentOf(row) - outside, ...parts.map((part) => partOf(row, part)), outside, mostOutside(row)];
+    const sizes = [residentOf(row) - outside, ...parts.map((part) => partOf(row, part)), outside, maxOutside(row)];
     return [row.name, ...sizes.map(mib)];
   });
   return plainTable(['MiB', 'store', ...parts, 'outside', 'per node, max'], cells);
@@ -84,7 +84,7 @@ function residentOf({ nodes }: Measurement): number {
   return sum(nodes, ({ residentBytes }) => residentBytes);
 }
 
-function mostOutside({ nodes }: Measurement): number {
+function maxOutside({ nodes }: Measurement): number {
   return Math.max(...nodes.map(({ outsideBytes }) => outsideBytes));
 }
 

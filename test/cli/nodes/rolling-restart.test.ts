@@ -3,11 +3,11 @@ import type { ClusterReport, NodeReport } from '../../../src/reports/cluster-rep
 import { absenceProblem, type RestartEvent, restartOne, restartOrder } from '../../../src/cli/nodes/rolling-restart.js';
 import { reportMap } from '../../../src/cluster/map/map-report.js';
 import { rejoinProgress } from '../../../src/cluster/redundancy.js';
-import { applyAll, life, newMap } from '../../cluster/some-maps.js';
+import { applyAll, incarnationOf, newMap } from '../../cluster/some-maps.js';
 
 const MAP = newMap(2, 1);
 /** A report in which n3 has left group 0. */
-const LEFT = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: life(3) }]);
+const LEFT = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: incarnationOf(3) }]);
 
 function node(number: number, changed: Partial<NodeReport> = {}): NodeReport {
   const texts = {
@@ -34,7 +34,7 @@ function node(number: number, changed: Partial<NodeReport> = {}): NodeReport {
     reserveBytes: 0,
   };
   const ecc = {
-    incarnation: life(number).incarnation,
+    incarnation: incarnationOf(number).incarnation,
     mapIndex: 9,
     leaseLeftMs: 400,
     k: 2,

@@ -55,19 +55,19 @@ test.each<[string, ClusterView, EccReport | undefined]>([
     EMPTY,
   ],
   ['n1 is catching up with the cluster', view({ role: 'learner' }), FULL],
-])('"%s"', (said, seen, ecc) => {
-  expect(sentence(seen, ecc && CODE, ecc)).toBe(said);
+])('"%s"', (output, seen, ecc) => {
+  expect(sentence(seen, ecc && CODE, ecc)).toBe(output);
 });
 
 test('a node that its peers reject reports why, and does not ask for more nodes', () => {
-  const said: string[] = [];
-  const narrator = new StatusAnnouncer((line) => said.push(line));
+  const output: string[] = [];
+  const narrator = new StatusAnnouncer((line) => output.push(line));
   const alone = view({ role: 'follower', up: 1, leader: 0, missing: ['n2', 'n3', 'n4', 'n5'] });
   narrator.begin(undefined);
   narrator.obstacle('n1 was removed from the cluster');
   narrator.view(alone, undefined);
-  expect(said).toEqual(['n1 was removed from the cluster']);
+  expect(output).toEqual(['n1 was removed from the cluster']);
   narrator.obstacle(undefined);
   narrator.view(alone, undefined);
-  expect(said.at(-1)).toMatch(/^1 of 5 nodes up, 3 needed/);
+  expect(output.at(-1)).toMatch(/^1 of 5 nodes up, 3 needed/);
 });

@@ -2,12 +2,12 @@ import { describe, expect, test } from 'vitest';
 import type { NodeReport } from '../../../src/reports/cluster-report.js';
 import { describeEvent, type RecoveryEvent } from '../../../src/reports/status/recovery-events.js';
 import { RecoveryWatch } from '../../../src/cli/recover/recovery-watch.js';
-import { applyAll, life, newMap } from '../../cluster/some-maps.js';
+import { applyAll, incarnationOf, newMap } from '../../cluster/some-maps.js';
 import { clusterOf, DOWN, eccOf, transferTo } from '../some-reports.js';
 
 const MAP = newMap(2, 1);
-const OUT = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: life(3) }]);
-const LEARNS = applyAll(OUT, [{ type: 'join', group: 0, epoch: 2, member: life(3), replaces: 0 }]);
+const OUT = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: incarnationOf(3) }]);
+const LEARNS = applyAll(OUT, [{ type: 'join', group: 0, epoch: 2, member: incarnationOf(3), replaces: 0 }]);
 const START = 'dcache node start --id n3 --mode ecc --nodes 3 --k 2 --m 1';
 
 const names = (events: readonly RecoveryEvent[]): string[] =>

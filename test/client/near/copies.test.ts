@@ -19,8 +19,8 @@ const factsOf = (lease: Lease, tag: number, version = 1): CopyFacts => ({
 test('a lookup returns the latest copy of exactly the held keys, within the size limit', () => {
   const step = fc.tuple(fc.constantFrom('add', 'add', 'remove', 'find'), fc.nat(150));
   fc.assert(
-    fc.property(fc.integer({ min: 1, max: 200 }), fc.array(step, { size: 'large' }), (room, steps) => {
-      const [copies, lease, versions] = [new Copies(room * COPY_BYTES), newLease(), new Map<number, number>()];
+    fc.property(fc.integer({ min: 1, max: 200 }), fc.array(step, { size: 'large' }), (capacity, steps) => {
+      const [copies, lease, versions] = [new Copies(capacity * COPY_BYTES), newLease(), new Map<number, number>()];
       for (const [version, [what, tag]] of steps.entries()) {
         if (what === 'add') {
           copies.add(factsOf(lease, tag, version));
@@ -30,7 +30,7 @@ test('a lookup returns the latest copy of exactly the held keys, within the size
         expect(copies.find(nameOf(tag), 0)?.version).toBe(isHeld ? versions.get(tag) : undefined);
       }
       expect([copies.count, copies.bytes]).toEqual([lease.byTag.size, lease.byTag.size * COPY_BYTES]);
-      expect(copies.count).toBeLessThanOrEqual(room);
+      expect(copies.count).toBeLessThanOrEqual(capacity);
       for (const [tag, copy] of lease.byTag) expect(copies.find(nameOf(tag), 0)).toBe(copy);
     }),
     { numRuns: 30 },

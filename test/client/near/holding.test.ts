@@ -24,7 +24,7 @@ let session: NearSession;
 let copies: Copies;
 let holding: Holding;
 let asked: ToNode[];
-let told: ToHolder[];
+let reported: ToHolder[];
 let leaseMs: number;
 let ttlMs: number;
 /** The keys with uncommitted changes, and the callbacks that wait for each. */
@@ -40,7 +40,7 @@ function overTheWire<Message>(codec: NearCodec<Message>, message: Message): read
 
 beforeEach(() => {
   scheduler = new VirtualScheduler();
-  [asked, told, leaseMs, ttlMs] = [[], [], 1_000, 0];
+  [asked, reported, leaseMs, ttlMs] = [[], [], 1_000, 0];
   changing = new Map();
   rules = { drift: 1.1, pairsLeft: 10 };
   holds = new NearHolds({
@@ -57,7 +57,7 @@ beforeEach(() => {
     read: (key) => (changing.has(toLatin1(key)) ? undefined : { value: key, version: 1 }),
     whenSettled: (key, then) => changing.get(toLatin1(key))?.push(then) !== undefined,
     holdable: (key) => ({ holds, tag: tagOf(key), ttlMs }),
-    send: (message) => told.push(...overTheWire(TO_HOLDER, message)),
+    send: (message) => reported.push(...overTheWire(TO_HOLDER, message)),
   });
   copies = new Copies(TWO_COPIES_BYTES);
   holding = new Holding(
@@ -67,7 +67,7 @@ beforeEach(() => {
   );
 });
 
-const nodeHears = (): void => asked.splice(0).forEach((message) => session.onMessage(message));
+const nodeReceives = (): void => asked.splice(0).forEach((message) => session.onMessage(message));
 const ask = (name: string): void => holding.read(name, Buffer.from(name), () => undefined);
 const isNear = (name: string): boolean => copies.find(name, scheduler.nowMs()) !== undefined;
 const change = (name: string): void => holds.onChanged(Buffer.from(name));
@@ -75,9 +75,9 @@ const mayAnswer = (...names: string[]): boolean =>
   areComplete(holds.recallsOf(names.map((name) => ({ key: Buffer.from(name) }))));
 
 function talk(): void {
-  nodeHears();
-  for (const message of told.splice(0)) holding.onMessage(message);
-  nodeHears();
+  nodeReceives();
+  for (const message of reported.splice(0)) holding.onMessage(message);
+  nodeReceives();
 }
 
 function read(...names: string[]): void {
@@ -148,7 +148,7 @@ test('a broken link releases no promise early, but a goodbye does', () => {
   change('a');
   expect(mayAnswer('a')).toBe(false);
   holding.close();
-  nodeHears();
+  nodeReceives();
   expect([mayAnswer('a'), holds.isEmpty, rules.pairsLeft, copies.bytes]).toEqual([true, true, 10, 0]);
 });
 

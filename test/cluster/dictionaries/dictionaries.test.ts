@@ -8,7 +8,7 @@ import {
   type Dictionaries,
   type DictionaryCommand,
 } from '../../../src/cluster/dictionaries/dictionaries.js';
-import { applyAll, life, newMap } from '../some-maps.js';
+import { applyAll, incarnationOf, newMap } from '../some-maps.js';
 import { observe } from '../some-observations.js';
 
 const open = (number: number): DictionaryCommand => ({ type: 'open-dictionary', number, bytes: Uint8Array.of(number) });
@@ -71,7 +71,7 @@ describe('an old dictionary is dropped (I21)', () => {
   });
 
   test('not while a missing member or a learner could become primary with older data', () => {
-    const missing = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: life(3) }]);
+    const missing = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: incarnationOf(3) }]);
     expect(dropped({}, missing)).toBeUndefined();
   });
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { applyMapCommand } from '../../../src/cluster/map/apply-map-command.js';
 import { previewLosses, unavailableGroupsOf } from '../../../src/cluster/loss/loss-plan.js';
-import { groupOf, life, lives, newMap, node, nodes } from '../some-maps.js';
+import { groupOf, incarnationOf, incarnations, newMap, node, nodes } from '../some-maps.js';
 import { NOW, observe, TIMINGS, planMapChange } from '../some-observations.js';
 
 /** Group 0: data on n1, n2, n3, parity on n4, n5. */
@@ -37,7 +37,7 @@ describe('a group', () => {
   });
 
   test('needs no more members than a declared loss has left', () => {
-    const survivors = [life(3), life(5)];
+    const survivors = [incarnationOf(3), incarnationOf(5)];
     const after = applyMapCommand(MAP, { type: 'accept-loss', group: 0, epoch: 1, survivors, beginners: [] }, 9);
     expect(
       unavailableGroupsOf(after, observe(after, 5, { 1: RECREATE_ADVICE, 2: RECREATE_ADVICE, 4: RECREATE_ADVICE })),
@@ -58,7 +58,7 @@ describe('a loss', () => {
       type: 'accept-loss',
       group: 0,
       epoch: 1,
-      survivors: [life(3), life(5)],
+      survivors: [incarnationOf(3), incarnationOf(5)],
       beginners: [],
     });
     const other = { acceptedLosses: [{ group: 0, epoch: 2 }] };
@@ -91,14 +91,14 @@ describe('a loss', () => {
       type: 'accept-loss',
       group: 0,
       epoch: 1,
-      survivors: [life(3)],
-      beginners: [life(1, 2), life(2, 2)],
+      survivors: [incarnationOf(3)],
+      beginners: [incarnationOf(1, 2), incarnationOf(2, 2)],
     });
   });
 
   test('also drops a silent member, since no member could leave the group before', () => {
     const observed = observe(MAP, 5, { ...three, 3: SILENT }, accepted);
-    expect(planMapChange(MAP, observed)).toMatchObject({ survivors: [life(5)] });
+    expect(planMapChange(MAP, observed)).toMatchObject({ survivors: [incarnationOf(5)] });
   });
 
   test('is declared by itself under --on-loss reset, after silent members have been waited for', () => {
@@ -115,7 +115,7 @@ describe('a loss', () => {
   });
 
   test('is acknowledged by an operator', () => {
-    const lost = applyMapCommand(MAP, { type: 'cold-start', epochs: [1], members: lives(5, 2) }, 9);
+    const lost = applyMapCommand(MAP, { type: 'cold-start', epochs: [1], members: incarnations(5, 2) }, 9);
     const all = { 1: RECREATE_ADVICE, 2: RECREATE_ADVICE, 3: RECREATE_ADVICE, 4: RECREATE_ADVICE, 5: RECREATE_ADVICE };
     const noted = { acknowledgedLosses: [{ group: 0, lossGeneration: 1 }] };
     expect(planMapChange(lost, observe(lost, 5, all))).toBeUndefined();
@@ -141,7 +141,7 @@ describe('a group that is damaged', () => {
         silent: [],
         isLost: true,
         missing: [],
-        survivors: [1, 2, 3, 4, 5].map((number) => life(number)),
+        survivors: [1, 2, 3, 4, 5].map((number) => incarnationOf(number)),
         fates: ['decoded', 'decoded', 'decoded'],
       },
     ]);

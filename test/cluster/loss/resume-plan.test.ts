@@ -5,7 +5,7 @@ import { type MapCommand, SPARED, type Succession } from '../../../src/cluster/m
 import { decodeMap, encodeMap } from '../../../src/cluster/map/map-codec.js';
 import { planLetGo } from '../../../src/cluster/map/map-planner.js';
 import type { Observations } from '../../../src/cluster/map/observations.js';
-import { applyAll, groupOf, life, lives, newMap, nodes } from '../some-maps.js';
+import { applyAll, groupOf, incarnationOf, incarnations, newMap, nodes } from '../some-maps.js';
 import { NOW, observe, planMapChange, TIMINGS } from '../some-observations.js';
 
 type Changes = NonNullable<Parameters<typeof observe>[2]>;
@@ -19,7 +19,9 @@ const EMPTY = { incarnation: 2, leased: false };
 
 /** These nodes have returned with the data of group 0 from their first incarnations. */
 function heirs(numbers: readonly number[], changed: Changes[number] = {}, kind = STOPPED): Changes {
-  const reportOf = (number: number) => ({ resumes: [{ group: 0, incarnation: life(number).incarnation, ...kind }] });
+  const reportOf = (number: number) => ({
+    resumes: [{ group: 0, incarnation: incarnationOf(number).incarnation, ...kind }],
+  });
   return Object.fromEntries(numbers.map((number) => [number, { ...EMPTY, report: reportOf(number), ...changed }]));
 }
 
@@ -29,12 +31,12 @@ function resume(...numbers: number[]): Extract<MapCommand, { type: 'resume' }> {
     group: 0,
     epoch: 1,
     successions: successionsOf(numbers),
-    former: numbers.map((number) => life(number)),
+    former: numbers.map((number) => incarnationOf(number)),
   };
 }
 
 function successionsOf(numbers: readonly number[]): readonly Succession[] {
-  return numbers.map((number) => ({ member: life(number), heir: life(number, 2).incarnation }));
+  return numbers.map((number) => ({ member: incarnationOf(number), heir: incarnationOf(number, 2).incarnation }));
 }
 
 function plan(changes: Changes, changed: Partial<Observations> = {}): MapCommand | undefined {
@@ -45,7 +47,7 @@ describe('successors', () => {
   test('resume immediately when all are back, in a new epoch and without a loss', () => {
     expect(plan(heirs([1, 2, 3, 4, 5], { cameMsAgo: 50 }))).toEqual(resume(1, 2, 3, 4, 5));
     const after = applyAll(MAP, [resume(1, 2, 3, 4, 5)]);
-    expect(groupOf(after)).toEqual({ ...groupOf(MAP), epoch: 2, inSync: lives(5, 2), former: lives(5) });
+    expect(groupOf(after)).toEqual({ ...groupOf(MAP), epoch: 2, inSync: incarnations(5, 2), former: incarnations(5) });
   });
 
   test('wait a while for the others, and for ever while they are too few', () => {
@@ -71,7 +73,7 @@ describe('successors', () => {
   });
 
   test('are ignored with the image of another incarnation, or before all nodes support them', () => {
-    const old = { resumes: [{ group: 0, incarnation: life(1, 7).incarnation, ...STOPPED }] };
+    const old = { resumes: [{ group: 0, incarnation: incarnationOf(1, 7).incarnation, ...STOPPED }] };
     expect(plan({ 1: { ...EMPTY, report: old } })?.type).toBe('remove');
     expect(plan(heirs([1]), { clusterVersion: 4 })?.type).toBe('remove');
   });
@@ -79,12 +81,12 @@ describe('successors', () => {
 
 test('an incarnation is resumed once, and only while it is in sync', () => {
   const resumed = applyAll(MAP, [resume(1)]);
-  const out = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: life(1) }]);
+  const out = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: incarnationOf(1) }]);
   const again = {
     type: 'resume',
     group: 0,
     epoch: 2,
-    successions: [{ member: life(1), heir: life(1, 3).incarnation }],
+    successions: [{ member: incarnationOf(1), heir: incarnationOf(1, 3).incarnation }],
   } as const;
   for (const map of [resumed, out]) expect(applyMapCommand(map, again, 20)).toBe(map);
   expect(applyMapCommand(resumed, resume(2), 20)).toBe(resumed);
@@ -92,7 +94,7 @@ test('an incarnation is resumed once, and only while it is in sync', () => {
 
 test('after a stop that was cut short, only the groups that too few have written begin empty', () => {
   const map = newMap(3, 2);
-  const command: MapCommand = { type: 'cold-start', epochs: [SPARED, 1, 1, 1, 1], members: lives(5, 2) };
+  const command: MapCommand = { type: 'cold-start', epochs: [SPARED, 1, 1, 1, 1], members: incarnations(5, 2) };
   const changes = { ...heirs([1, 2, 3]), 4: EMPTY, 5: EMPTY };
   expect(planMapChange(map, observe(map, 5, changes))).toEqual(command);
   const after = applyAll(map, [command]);
@@ -127,7 +129,7 @@ describe('journals that lack the last moments', () => {
   test('are rolled back to instead of a cold start when all nodes have exited, which is reported', () => {
     expect(plan(heirs([1, 2, 3, 4, 5], {}, PARTIAL))).toEqual(undo(1, 2, 3, 4, 5));
     const after = applyAll(MAP, [undo(1, 2, 3, 4, 5)]);
-    expect(groupOf(after)).toMatchObject({ inSync: lives(5, 2), lossGeneration: 1, loss: 'undone', undone: 1 });
+    expect(groupOf(after)).toMatchObject({ inSync: incarnations(5, 2), lossGeneration: 1, loss: 'undone', undone: 1 });
     expect(decodeMap(encodeMap(after))).toEqual(after);
   });
 
@@ -135,7 +137,7 @@ describe('journals that lack the last moments', () => {
     const changes = heirs([3, 4, 5], {}, PARTIAL);
     const observed = observe(MAP, 5, changes, { members: nodes(5), lossPolicy: 'reset' });
     expect(planMapChange(MAP, observed)).toBeUndefined();
-    expect(planLetGo(MAP, observed).map(({ member }) => member)).toEqual([life(1), life(2)]);
+    expect(planLetGo(MAP, observed).map(({ member }) => member)).toEqual([incarnationOf(1), incarnationOf(2)]);
     const letGo = { report: { letGo: [{ group: 0, epoch: 1 }] } };
     expect(plan({ ...changes, 1: letGo, 2: letGo })).toEqual(undo(3, 4, 5));
   });

@@ -3,7 +3,7 @@ import { previewLosses } from '../../../src/cluster/loss/loss-plan.js';
 import { applyMapCommand } from '../../../src/cluster/map/apply-map-command.js';
 import type { ClusterMap } from '../../../src/cluster/map/cluster-map.js';
 import { decodeMap, encodeMap } from '../../../src/cluster/map/map-codec.js';
-import { applyAll, life, newMap } from '../some-maps.js';
+import { applyAll, incarnationOf, newMap } from '../some-maps.js';
 import { observe, planMapChange } from '../some-observations.js';
 
 const RECREATE_ADVICE = { incarnation: 2, leased: false };
@@ -13,7 +13,7 @@ function without(k: number, m: number, ...numbers: number[]): ClusterMap {
   const map = { ...newMap(k, m), groups: newMap(k, m).groups.slice(0, 1) };
   return applyAll(
     map,
-    numbers.map((number, i) => ({ type: 'remove', group: 0, epoch: i + 1, member: life(number) })),
+    numbers.map((number, i) => ({ type: 'remove', group: 0, epoch: i + 1, member: incarnationOf(number) })),
   );
 }
 
@@ -23,8 +23,10 @@ function retaining(lastIndex: number, readyJoinIndex = 0) {
 }
 
 const OUT = without(2, 1, 1);
-const PREPARED = applyAll(OUT, [{ type: 'join', group: 0, epoch: 2, member: life(1), replaces: 0, orphans: [0] }]);
-const SALVAGE = { type: 'salvage', group: 0, epoch: 2, survivors: [life(3)] } as const;
+const PREPARED = applyAll(OUT, [
+  { type: 'join', group: 0, epoch: 2, member: incarnationOf(1), replaces: 0, orphans: [0] },
+]);
+const SALVAGE = { type: 'salvage', group: 0, epoch: 2, survivors: [incarnationOf(3)] } as const;
 
 test('a salvage needs a parity holder, enough copies, an expired lease and cluster version 10', () => {
   const plan = (changes: Parameters<typeof observe>[2], clusterVersion = 10) =>
@@ -35,7 +37,7 @@ test('a salvage needs a parity holder, enough copies, an expired lease and clust
   expect(plan({ 2: RECREATE_ADVICE })?.type).toBe('join');
   expect(plan({ 1: retaining(5), 3: RECREATE_ADVICE })).toMatchObject({ type: 'join', orphans: [0] });
   expect(plan({ 1: retaining(5), 3: RECREATE_ADVICE }, 9)).not.toHaveProperty('orphans');
-  expect(applyMapCommand(OUT, { ...SALVAGE, survivors: [life(2)] }, 20)).toBe(OUT);
+  expect(applyMapCommand(OUT, { ...SALVAGE, survivors: [incarnationOf(2)] }, 20)).toBe(OUT);
 });
 
 test('only a request that names a ready copy rolls back', () => {
@@ -48,8 +50,8 @@ test('only a request that names a ready copy rolls back', () => {
     type: 'accept-loss',
     group: 0,
     epoch: 2,
-    survivors: [life(2)],
-    beginners: [life(1)],
+    survivors: [incarnationOf(2)],
+    beginners: [incarnationOf(1)],
   });
 });
 
@@ -57,8 +59,8 @@ test('a retained state is not promoted otherwise, or beside a member of its part
   const named = { group: 0, epoch: 2 };
   const rollBack = { joinIndexes: [10], declarations: [] };
   for (const command of [
-    { type: 'promote', ...named, member: life(1), joinIndex: 10, declarations: [] },
-    { type: 'accept-loss', ...named, survivors: [life(3)], beginners: [], rollBack },
+    { type: 'promote', ...named, member: incarnationOf(1), joinIndex: 10, declarations: [] },
+    { type: 'accept-loss', ...named, survivors: [incarnationOf(3)], beginners: [], rollBack },
   ] as const)
     expect(applyMapCommand(PREPARED, command, 20)).toBe(PREPARED);
 });
@@ -68,9 +70,11 @@ test.each([
   [6, 4],
 ])('the data holder is preferred unless parity is newer (index %i)', (lastIndex, chosen) => {
   const map = without(3, 2, 1, 4);
-  const joined = applyAll(map, [{ type: 'join', group: 0, epoch: 3, member: life(4), replaces: 0, orphans: [0] }]);
+  const joined = applyAll(map, [
+    { type: 'join', group: 0, epoch: 3, member: incarnationOf(4), replaces: 0, orphans: [0] },
+  ]);
   const declaring = (position: number) => ({
-    report: { declarations: [{ group: 0, position, epoch: 3, learner: life(4), joinIndex: 10 }] },
+    report: { declarations: [{ group: 0, position, epoch: 3, learner: incarnationOf(4), joinIndex: 10 }] },
   });
   const changes = {
     1: retaining(5),
@@ -80,13 +84,13 @@ test.each([
     5: RECREATE_ADVICE,
   };
   const [loss] = previewLosses(joined, observe(joined, 5, changes));
-  expect(loss?.sources.map(({ member }) => member)).toEqual([life(chosen)]);
+  expect(loss?.sources.map(({ member }) => member)).toEqual([incarnationOf(chosen)]);
 });
 
 test('a newer parity holder that a crashed one may block gives way to the data holder', () => {
   const map = without(3, 2, 1, 4);
   const [loss] = previewLosses(map, observe(map, 5, { 1: retaining(5), 4: retaining(6), 5: RECREATE_ADVICE }));
-  expect(loss?.sources.map(({ member }) => member)).toEqual([life(1)]);
+  expect(loss?.sources.map(({ member }) => member)).toEqual([incarnationOf(1)]);
 });
 
 test('a snapshot keeps orphans and salvages', () => {

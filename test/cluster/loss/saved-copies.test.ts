@@ -6,7 +6,7 @@ import type { ClusterMap } from '../../../src/cluster/map/cluster-map.js';
 import type { SavedLog } from '../../../src/cluster/leases/heartbeat.js';
 import { unavailableGroupsOf } from '../../../src/cluster/loss/loss-plan.js';
 import type { Observations } from '../../../src/cluster/map/observations.js';
-import { applyAll, life, newMap, nodes } from '../some-maps.js';
+import { applyAll, incarnationOf, newMap, nodes } from '../some-maps.js';
 import { observe, planMapChange } from '../some-observations.js';
 
 const MAP: ClusterMap = { ...newMap(2, 1), groups: newMap(2, 1).groups.slice(0, 1) };
@@ -18,7 +18,7 @@ const at = (index: number): Extent => ({ appliedIndex: index, appliedEpoch: 1, l
 function restored(extents: readonly Extent[], isPartial = false, map = MAP): Observations {
   const changes = extents.map((extent, i) => {
     const logs = (i < 2 ? [i] : [0, 1]).map((position) => ({ position, ...extent }));
-    const resumes = [{ group: 0, incarnation: life(i + 1).incarnation, isJournaled: true, isPartial, logs }];
+    const resumes = [{ group: 0, incarnation: incarnationOf(i + 1).incarnation, isJournaled: true, isPartial, logs }];
     return [i + 1, { incarnation: 2, leased: false, report: { resumes } }] as const;
   });
   return observe(map, 3, Object.fromEntries(changes), { members: nodes(3) });
@@ -38,7 +38,7 @@ test('copies that differ only in uncommitted entries all resume', () => {
 test('one stale copy is removed before the others resume', () => {
   expect(outcome(restored([at(20), at(30), at(10)]))).toEqual(['remove', ['n3']]);
   expect(outcome(restored([at(10), at(20), at(20)]))).toEqual(['remove', ['n1']]);
-  const withoutN3 = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: life(3) }]);
+  const withoutN3 = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: incarnationOf(3) }]);
   expect(planMapChange(withoutN3, restored([at(20), at(30), at(10)], false, withoutN3))?.type).toBe('resume');
 });
 
@@ -56,7 +56,7 @@ test.each([false, true])(
 );
 
 test('without all data holders the group waits for an operator instead of starting empty', () => {
-  const map = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: life(1) }]);
+  const map = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: incarnationOf(1) }]);
   const observed = restored([at(5), at(10), at(30)], false, map);
   expect(planMapChange(map, observed)?.type).not.toBe('cold-start');
   expect(unavailableGroupsOf(map, observed)).toMatchObject([{ isLost: true }]);

@@ -8,20 +8,26 @@ import { decodeMap, encodeMap } from '../../../src/cluster/map/map-codec.js';
 import type { MapCommand } from '../../../src/cluster/map/map-commands.js';
 import { planLetGo } from '../../../src/cluster/map/map-planner.js';
 import type { Observations } from '../../../src/cluster/map/observations.js';
-import { applyAll, groupOf, life, lives, newMap, nodes } from '../some-maps.js';
+import { applyAll, groupOf, incarnationOf, incarnations, newMap, nodes } from '../some-maps.js';
 import { observe, planMapChange, TIMINGS } from '../some-observations.js';
 
 type Changes = NonNullable<Parameters<typeof observe>[2]>;
 
 const MAP: ClusterMap = { ...newMap(2, 1), groups: newMap(2, 1).groups.slice(0, 1) };
-const WITHOUT_N1 = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: life(1), keepsCopy: true }]);
+const WITHOUT_N1 = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: incarnationOf(1), keepsCopy: true }]);
 const SILENT = { heardMsAgo: TIMINGS.heartbeatTimeoutMs, leased: false };
 const EMPTY = { incarnation: 2, leased: false };
 const WAITS = { report: { commitsWaiting: [0] } };
 
 /** The node has returned in a later incarnation with the shutdown image of its first one. */
 function backWithImage(number: number, incarnation = 2, changed: Partial<SavedIncarnation> = {}): Changes[number] {
-  const image = { group: 0, incarnation: life(number).incarnation, isJournaled: false, isPartial: false, logs: [] };
+  const image = {
+    group: 0,
+    incarnation: incarnationOf(number).incarnation,
+    isJournaled: false,
+    isPartial: false,
+    logs: [],
+  };
   return { incarnation, leased: false, report: { resumes: [{ ...image, ...changed }] } };
 }
 
@@ -38,7 +44,7 @@ function applyPlan(map: ClusterMap, changes: Changes): ClusterMap {
 }
 
 describe('a member that leaves', () => {
-  const removal = { type: 'remove', group: 0, epoch: 1, member: life(3) };
+  const removal = { type: 'remove', group: 0, epoch: 1, member: incarnationOf(3) };
 
   test('is listed if it will write its values, from cluster version 7 on', () => {
     const stops = { 3: { report: { leaving: true, keepsCopy: true } } };
@@ -65,14 +71,18 @@ describe('a departed member', () => {
 
   test('learns if the group can do without it', () => {
     const after = groupOf(applyPlan(WITHOUT_N1, { 1: backWithImage(1) }));
-    expect([after.former, after.joining]).toMatchObject([undefined, [life(1, 2)]]);
+    expect([after.former, after.joining]).toMatchObject([undefined, [incarnationOf(1, 2)]]);
   });
 
   test('replaces a node that was killed during the shutdown of all', () => {
     const changes = { 1: backWithImage(1), 2: EMPTY, 3: backWithImage(3) };
     expect(unavailableGroupsOf(WITHOUT_N1, observed(WITHOUT_N1, changes))).toEqual([]);
     const after = groupOf(applyPlan(WITHOUT_N1, changes));
-    expect(after).toMatchObject({ inSync: [life(1, 2), life(2), life(3, 2)], acting: [null, null], lossGeneration: 0 });
+    expect(after).toMatchObject({
+      inSync: [incarnationOf(1, 2), incarnationOf(2), incarnationOf(3, 2)],
+      acting: [null, null],
+      lossGeneration: 0,
+    });
   });
 
   test('prevents a cold start until it is back without its image', () => {
@@ -92,8 +102,8 @@ describe('a departed member', () => {
 
   test('two of them wait for both acting primaries within one epoch', () => {
     const map = applyAll({ ...newMap(3, 2), groups: newMap(3, 2).groups.slice(0, 1) }, [
-      { type: 'remove', group: 0, epoch: 1, member: life(1), keepsCopy: true },
-      { type: 'remove', group: 0, epoch: 2, member: life(2), keepsCopy: true },
+      { type: 'remove', group: 0, epoch: 1, member: incarnationOf(1), keepsCopy: true },
+      { type: 'remove', group: 0, epoch: 2, member: incarnationOf(2), keepsCopy: true },
     ]);
     const letsGo = { report: { letGo: [{ group: 0, epoch: 3 }] } };
     const changes = { 1: backWithImage(1), 2: backWithImage(2), 3: EMPTY, 4: letsGo };
@@ -104,7 +114,9 @@ describe('a departed member', () => {
   test('takes its partition back only after the acting primary has released it', () => {
     const changes = { 1: backWithImage(1), 2: EMPTY };
     expect(plan(WITHOUT_N1, changes)).toBeUndefined();
-    expect(planLetGo(WITHOUT_N1, observed(WITHOUT_N1, changes))).toEqual([{ member: life(3), group: 0, epoch: 2 }]);
+    expect(planLetGo(WITHOUT_N1, observed(WITHOUT_N1, changes))).toEqual([
+      { member: incarnationOf(3), group: 0, epoch: 2 },
+    ]);
     expect(plan(WITHOUT_N1, { ...changes, 3: { report: { letGo: [{ group: 0, epoch: 2 }] } } })?.type).toBe('resume');
   });
 
@@ -136,14 +148,18 @@ describe('incarnations that were resumed from shutdown images', () => {
         all((number) => backWithImage(number, 3)),
       ),
     );
-    expect(after).toMatchObject({ inSync: lives(3, 3), former: lives(3), lossGeneration: 0 });
+    expect(after).toMatchObject({ inSync: incarnations(3, 3), former: incarnations(3), lossGeneration: 0 });
   });
 
   test("complete a successor's everysec journal, so that it combines with the images of others", () => {
-    const journal = backWithImage(1, 3, { incarnation: life(1, 2).incarnation, isJournaled: true, isPartial: true });
+    const journal = backWithImage(1, 3, {
+      incarnation: incarnationOf(1, 2).incarnation,
+      isJournaled: true,
+      isPartial: true,
+    });
     const changes = { 1: journal, 2: backWithImage(2, 3), 3: { incarnation: 3, leased: false } };
     expect(groupOf(applyPlan(RESUMED, changes))).toMatchObject({
-      inSync: [life(1, 3), life(2, 3), life(3, 2)],
+      inSync: [incarnationOf(1, 3), incarnationOf(2, 3), incarnationOf(3, 2)],
       lossGeneration: 0,
     });
   });

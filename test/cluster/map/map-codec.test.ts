@@ -3,7 +3,7 @@ import { MalformedBytes } from '../../../src/base/byte-reader.js';
 import { decodeMap, decodeMapCommand, encodeMap, encodeMapCommand } from '../../../src/cluster/map/map-codec.js';
 import { EMPTY_MAP } from '../../../src/cluster/map/cluster-map.js';
 import { describeFormat } from '../describe-format.js';
-import { applyAll, life, newMap, someMap, someMapCommand } from '../some-maps.js';
+import { applyAll, incarnationOf, newMap, someMap, someMapCommand } from '../some-maps.js';
 
 describeFormat('a cluster map', { some: someMap, encode: encodeMap, decode: decodeMap });
 describeFormat('a map command', { some: someMapCommand, encode: encodeMapCommand, decode: decodeMapCommand });
@@ -24,7 +24,7 @@ test('an acting node that holds nothing is refused', () => {
 
 test('only a map with a moving position needs a format that release 0.1.0 lacks', () => {
   const map = newMap(2, 1);
-  const moving = applyAll(map, [{ type: 'begin-move', group: 0, epoch: 1, position: 1, member: life(4) }]);
+  const moving = applyAll(map, [{ type: 'begin-move', group: 0, epoch: 1, position: 1, member: incarnationOf(4) }]);
   expect([encodeMap(map)[0], encodeMap(moving)[0]]).toEqual([1, 2]);
   expect(decodeMap(encodeMap(moving))).toEqual(moving);
   expect(() => decodeMap(encodeMap(map).with(0, 6))).toThrow(/format 6, this version reads 1 to 5/);

@@ -4,18 +4,18 @@ import { EMPTY_MAP, type ClusterMap, type Group } from '../../../src/cluster/map
 import { defaultGroups } from '../../../src/cluster/default-layout.js';
 import { planLetGo } from '../../../src/cluster/map/map-planner.js';
 import type { Observations } from '../../../src/cluster/map/observations.js';
-import { applyAll, declared, groupOf, life, lives, newMap, node, nodes } from '../some-maps.js';
+import { applyAll, declared, groupOf, incarnationOf, incarnations, newMap, node, nodes } from '../some-maps.js';
 import { NOW, observe, TIMINGS, waitingFor, planMapChange } from '../some-observations.js';
 
 /** RS(3, 2) with one group: n1, n2, n3 at data positions, n4, n5 at parity positions. */
 const MAP: ClusterMap = { ...newMap(3, 2), groups: [groupOf(newMap(3, 2))] };
-const WITHOUT_1 = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: life(1) }]);
-const WITHOUT_5 = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: life(5) }]);
-const JOINING_1 = applyAll(WITHOUT_1, [{ type: 'join', group: 0, epoch: 2, member: life(1, 2), replaces: 0 }]);
-const JOINING_5 = applyAll(WITHOUT_5, [{ type: 'join', group: 0, epoch: 2, member: life(5, 2), replaces: 0 }]);
+const WITHOUT_1 = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: incarnationOf(1) }]);
+const WITHOUT_5 = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: incarnationOf(5) }]);
+const JOINING_1 = applyAll(WITHOUT_1, [{ type: 'join', group: 0, epoch: 2, member: incarnationOf(1, 2), replaces: 0 }]);
+const JOINING_5 = applyAll(WITHOUT_5, [{ type: 'join', group: 0, epoch: 2, member: incarnationOf(5, 2), replaces: 0 }]);
 const DEAD = { heardMsAgo: TIMINGS.heartbeatTimeoutMs, leased: false };
 
-const remove = (number: number, epoch = 1) => ({ type: 'remove', group: 0, epoch, member: life(number) });
+const remove = (number: number, epoch = 1) => ({ type: 'remove', group: 0, epoch, member: incarnationOf(number) });
 
 test('while all is well nothing is planned', () => {
   expect(planMapChange(MAP, observe(MAP, 5))).toBeUndefined();
@@ -32,10 +32,15 @@ test('a group that is about to change is left alone', () => {
 });
 
 test('a move to a node that is being removed is aborted', () => {
-  const moving = applyAll(MAP, [{ type: 'begin-move', group: 0, epoch: 1, position: 1, member: life(6) }]);
+  const moving = applyAll(MAP, [{ type: 'begin-move', group: 0, epoch: 1, position: 1, member: incarnationOf(6) }]);
   expect(planMapChange(moving, observe(moving, 6))).toBeUndefined();
   const observed = observe(moving, 6, {}, { emptying: new Set([node(6)]) });
-  expect(planMapChange(moving, observed)).toEqual({ type: 'stop-joining', group: 0, member: life(6), joinIndex: 10 });
+  expect(planMapChange(moving, observed)).toEqual({
+    type: 'stop-joining',
+    group: 0,
+    member: incarnationOf(6),
+    joinIndex: 10,
+  });
 });
 
 describe('creation of the groups', () => {
@@ -52,7 +57,7 @@ describe('creation of the groups', () => {
 
   test('gives every node a position in equally many groups', () => {
     const command = planMapChange(EMPTY_MAP, observe(EMPTY_MAP, 7));
-    expect(command).toMatchObject({ members: lives(7), groups: defaultGroups(nodes(7), 3, 2) });
+    expect(command).toMatchObject({ members: incarnations(7), groups: defaultGroups(nodes(7), 3, 2) });
     const map = command && applyAll(EMPTY_MAP, [command]);
     expect(map?.groups.map(({ inSync }) => inSync.length)).toEqual([5, 5, 5, 5, 5, 5, 5]);
   });
@@ -81,9 +86,9 @@ describe('creation of the groups', () => {
     const planned = (cameMsAgo: number, changed: Partial<Observations> = {}) =>
       planMapChange(EMPTY_MAP, observe(EMPTY_MAP, 6, { 6: { cameMsAgo } }, { members: nodes(7), ...changed }));
     expect(planned(maxWaitMs - 1)).toBeUndefined();
-    expect(planned(maxWaitMs)).toMatchObject({ members: lives(6) });
+    expect(planned(maxWaitMs)).toMatchObject({ members: incarnations(6) });
     expect(planned(maxWaitMs, { leadsSinceMs: NOW - maxWaitMs + 1 })).toBeUndefined();
-    expect(planned(0, { members: nodes(6) })).toMatchObject({ members: lives(6) });
+    expect(planned(0, { members: nodes(6) })).toMatchObject({ members: incarnations(6) });
   });
 
   test("waits indefinitely for a running node's capacity, because the number of groups is permanent", () => {
@@ -131,7 +136,7 @@ describe('removal', () => {
   });
 
   test('is not delayed by the lease of the newer incarnation', () => {
-    const leases = [{ member: life(1, 2), endMs: NOW + 500, earlierEndsMs: new Map<number, number>() }];
+    const leases = [{ member: incarnationOf(1, 2), endMs: NOW + 500, earlierEndsMs: new Map<number, number>() }];
     expect(planMapChange(MAP, observe(MAP, 5, { 1: { incarnation: 2 } }, { leases }))).toEqual(remove(1));
   });
 
@@ -169,7 +174,7 @@ describe('broken links', () => {
   test('remove a primary that has the larger share of them, once it has released its partitions', () => {
     const reports = waitingFor(4, 5);
     const observed = observe(MAP, 5, { 1: { report: reports } });
-    expect(planLetGo(MAP, observed)).toEqual([{ member: life(1), group: 0, epoch: 1 }]);
+    expect(planLetGo(MAP, observed)).toEqual([{ member: incarnationOf(1), group: 0, epoch: 1 }]);
     expect(planMapChange(MAP, observed)).toBeUndefined();
     const letGo = observe(MAP, 5, { 1: { report: { ...reports, letGo: [{ group: 0, epoch: 1 }] } } });
     expect(planMapChange(MAP, letGo)).toEqual(remove(1));
@@ -192,7 +197,7 @@ describe('broken links', () => {
   });
 
   test('remove no member if fewer than k would remain alive', () => {
-    const three = applyAll(WITHOUT_1, [{ type: 'remove', group: 0, epoch: 2, member: life(5) }]);
+    const three = applyAll(WITHOUT_1, [{ type: 'remove', group: 0, epoch: 2, member: incarnationOf(5) }]);
     const observed = observe(three, 5, { 1: DEAD, 2: { report: waitingFor(4) }, 5: DEAD });
     expect(planMapChange(three, observed)).toBeUndefined();
     expect(planLetGo(three, observed)).toEqual([]);
@@ -200,7 +205,7 @@ describe('broken links', () => {
 
   test('remove a learner first', () => {
     const observed = observe(JOINING_5, 5, { 1: { report: waitingFor(4, 5) }, 5: { incarnation: 2 } });
-    expect(planMapChange(JOINING_5, observed)).toMatchObject({ type: 'stop-joining', member: life(5, 2) });
+    expect(planMapChange(JOINING_5, observed)).toMatchObject({ type: 'stop-joining', member: incarnationOf(5, 2) });
   });
 });
 
@@ -227,7 +232,7 @@ describe('a release', () => {
   });
 
   test('that was requested without success is replaced by the expiry of the lease', () => {
-    const overdue = [{ member: life(1), group: 0, epoch: 1 }];
+    const overdue = [{ member: incarnationOf(1), group: 0, epoch: 1 }];
     expect(planMapChange(MAP, observe(MAP, 5, {}, { overdue }))).toBeUndefined();
     const over = observe(MAP, 5, { 1: { leased: false } }, { overdue });
     expect(planMapChange(MAP, over)).toEqual({ type: 'renew', group: 0, epoch: 1 });
@@ -241,7 +246,7 @@ describe('joining', () => {
     type: 'join',
     group: 0,
     epoch: 2,
-    member: life(number, 2),
+    member: incarnationOf(number, 2),
     replaces,
   });
 
@@ -263,7 +268,7 @@ describe('joining', () => {
 
   test('restarts for a newer incarnation of the learner', () => {
     const command = planMapChange(JOINING_1, observe(JOINING_1, 5, { 1: { incarnation: 3 } }));
-    expect(command).toEqual({ ...join(1, 10), member: life(1, 3) });
+    expect(command).toEqual({ ...join(1, 10), member: incarnationOf(1, 3) });
   });
 
   test('restarts when the learner reports that its attempt has failed', () => {
@@ -278,7 +283,7 @@ describe('joining', () => {
   });
 
   test('ends when the learner does not heartbeat', () => {
-    const stop = { type: 'stop-joining', group: 0, member: life(1, 2), joinIndex: 10 };
+    const stop = { type: 'stop-joining', group: 0, member: incarnationOf(1, 2), joinIndex: 10 };
     expect(planMapChange(JOINING_1, observe(JOINING_1, 5, { 1: { incarnation: 2, heardMsAgo: 700 } }))).toEqual(stop);
     const unheard = { 1: { incarnation: 0 } };
     expect(planMapChange(JOINING_1, observe(JOINING_1, 5, unheard))).toEqual(stop);
@@ -288,26 +293,31 @@ describe('joining', () => {
 });
 
 describe('promotion', () => {
-  const complete1 = [declared(JOINING_1, 0, 0, life(1, 2), 10)];
-  const byPosition = [0, 1, 2].map((position) => declared(JOINING_5, 0, position, life(5, 2), 10));
+  const complete1 = [declared(JOINING_1, 0, 0, incarnationOf(1, 2), 10)];
+  const byPosition = [0, 1, 2].map((position) => declared(JOINING_5, 0, position, incarnationOf(5, 2), 10));
 
   test('of a data holder needs the declaration of its acting primary', () => {
     const report = { declarations: complete1, letGo: [{ group: 0, epoch: 2 }] };
     const observed = observe(JOINING_1, 5, { 1: { incarnation: 2 }, 4: { report } });
     const command = planMapChange(JOINING_1, observed);
-    expect(command).toMatchObject({ type: 'promote', member: life(1, 2), joinIndex: 10, declarations: complete1 });
+    expect(command).toMatchObject({
+      type: 'promote',
+      member: incarnationOf(1, 2),
+      joinIndex: 10,
+      declarations: complete1,
+    });
     expect(command && groupOf(applyAll(JOINING_1, [command])).acting).toEqual([null, null, null]);
   });
 
   test('of a parity holder takes the declarations of all k primaries', () => {
-    const says = (count: number) =>
+    const reports = (count: number) =>
       Object.fromEntries(
         byPosition.slice(0, count).map((declaration, i) => [i + 1, { report: { declarations: [declaration] } }]),
       );
-    expect(planMapChange(JOINING_5, observe(JOINING_5, 5, { ...says(2), 5: { incarnation: 2 } }))).toBeUndefined();
-    const command = planMapChange(JOINING_5, observe(JOINING_5, 5, { ...says(3), 5: { incarnation: 2 } }));
+    expect(planMapChange(JOINING_5, observe(JOINING_5, 5, { ...reports(2), 5: { incarnation: 2 } }))).toBeUndefined();
+    const command = planMapChange(JOINING_5, observe(JOINING_5, 5, { ...reports(3), 5: { incarnation: 2 } }));
     expect(command).toMatchObject({ type: 'promote', declarations: byPosition });
-    expect(command && groupOf(applyAll(JOINING_5, [command])).inSync).toContainEqual(life(5, 2));
+    expect(command && groupOf(applyAll(JOINING_5, [command])).inSync).toContainEqual(incarnationOf(5, 2));
   });
 
   test.each([
@@ -360,14 +370,14 @@ describe('cold start', () => {
     expect(planMapChange(MAP, observe(MAP, 5, all))).toEqual({
       type: 'cold-start',
       epochs: [1],
-      members: lives(5, 2),
+      members: incarnations(5, 2),
     });
   });
 
   test('begins without nodes that were out of sync and are not there', () => {
     expect(planMapChange(WITHOUT_1, observe(WITHOUT_1, 5, { ...all, 1: DEAD }))).toMatchObject({
       type: 'cold-start',
-      members: lives(5, 2).slice(1),
+      members: incarnations(5, 2).slice(1),
     });
   });
 
@@ -386,7 +396,7 @@ describe('cold start', () => {
   test('of one node alone', () => {
     const single = newMap(1, 0);
     const command = planMapChange(single, observe(single, 1, { 1: restarted }));
-    expect(command).toMatchObject({ type: 'cold-start', members: [life(1, 2)] });
+    expect(command).toMatchObject({ type: 'cold-start', members: [incarnationOf(1, 2)] });
     expect(command && groupOf(applyAll(single, [command])).holders).toEqual([node(1)]);
   });
 });

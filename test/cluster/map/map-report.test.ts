@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest';
 import { EMPTY_MAP, type Group } from '../../../src/cluster/map/cluster-map.js';
 import { reportMap } from '../../../src/cluster/map/map-report.js';
-import { groupOf, life, newMap, node } from '../some-maps.js';
+import { groupOf, incarnationOf, newMap, node } from '../some-maps.js';
 
 /** RS(2,1): n1 leads position 0, n2 is learning again, n3 acts for it. */
 const GROUP: Group = {
   ...groupOf(newMap(2, 1)),
   epoch: 4,
-  inSync: [life(1), life(3)],
-  joining: [{ ...life(2, 2), joinIndex: 90 }],
+  inSync: [incarnationOf(1), incarnationOf(3)],
+  joining: [{ ...incarnationOf(2, 2), joinIndex: 90 }],
   acting: [null, node(3)],
   lossGeneration: 1,
   loss: 'declared',

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import type { MapCommand } from '../../../src/cluster/map/map-commands.js';
 import { MoveAttempts } from '../../../src/cluster/map/node-observer.js';
-import { applyAll, declared, life, newMap, node } from '../some-maps.js';
+import { applyAll, declared, incarnationOf, newMap, node } from '../some-maps.js';
 
 const MAP = newMap(2, 1);
-const MOVING = applyAll(MAP, [{ type: 'begin-move', group: 0, epoch: 1, position: 1, member: life(4) }]);
-const stop: MapCommand = { type: 'stop-joining', group: 0, member: life(4), joinIndex: 10 };
+const MOVING = applyAll(MAP, [{ type: 'begin-move', group: 0, epoch: 1, position: 1, member: incarnationOf(4) }]);
+const stop: MapCommand = { type: 'stop-joining', group: 0, member: incarnationOf(4), joinIndex: 10 };
 
 test('the target of a failed move is skipped with an exponential backoff', () => {
   const attempts = new MoveAttempts();
@@ -21,7 +21,7 @@ test('the target of a failed move is skipped with an exponential backoff', () =>
 
 test('a move that is aborted for another member does not count against its target', () => {
   const attempts = new MoveAttempts();
-  const without1 = applyAll(MOVING, [{ type: 'remove', group: 0, epoch: 1, member: life(1) }]);
+  const without1 = applyAll(MOVING, [{ type: 'remove', group: 0, epoch: 1, member: incarnationOf(1) }]);
   expect(without1.groups[0]?.joining).toEqual([]);
   attempts.onMap(MOVING, without1, 0);
   expect(attempts.barredUntilMs.size).toBe(0);
@@ -30,9 +30,9 @@ test('a move that is aborted for another member does not count against its targe
 test('a successful move resets the backoff', () => {
   const attempts = new MoveAttempts();
   attempts.onMap(MOVING, applyAll(MOVING, [stop]), 0);
-  const declarations = [declared(MOVING, 0, 1, life(4), 10)];
+  const declarations = [declared(MOVING, 0, 1, incarnationOf(4), 10)];
   const moved = applyAll(MOVING, [
-    { type: 'promote', group: 0, epoch: 1, member: life(4), joinIndex: 10, declarations },
+    { type: 'promote', group: 0, epoch: 1, member: incarnationOf(4), joinIndex: 10, declarations },
   ]);
   attempts.onMap(MOVING, moved, 1);
   expect(attempts.barredUntilMs.size).toBe(0);

@@ -5,7 +5,7 @@ import type { ClusterMap, Group } from '../../../src/cluster/map/cluster-map.js'
 import type { PositionLoad } from '../../../src/cluster/leases/heartbeat.js';
 import { planEmptying, planMove, moveReason } from '../../../src/cluster/placement/move-plan.js';
 import type { Observations } from '../../../src/cluster/map/observations.js';
-import { applyAll, groupOf, life, newMap, node, nodes } from '../some-maps.js';
+import { applyAll, groupOf, incarnationOf, newMap, node, nodes } from '../some-maps.js';
 import { NOW, observe } from '../some-observations.js';
 
 /** @param zones The zones of n1, n2 and so on. By default all are in one zone. */
@@ -22,7 +22,7 @@ function plan(
 /** Returns the map after that move. */
 function afterMove(map: ClusterMap, group: number, position: number, by: Group['holders'][number]): ClusterMap {
   const before = groupOf(map, group);
-  const member = life(Number(by.slice(1)));
+  const member = incarnationOf(Number(by.slice(1)));
   const old = before.holders[position];
   return {
     ...map,
@@ -204,7 +204,7 @@ describe('the holders of a group', () => {
   test('leave a node that is being removed although the zones become less even', () => {
     const zones = ['a', 'b', 'c', 'a'];
     const command = plan(newMap(2, 1), 4, { emptying: new Set([node(2)]) }, zones);
-    expect(command).toMatchObject({ type: 'begin-move', member: life(4) });
+    expect(command).toMatchObject({ type: 'begin-move', member: incarnationOf(4) });
     const { group, position } = command as { readonly group: number; readonly position: number };
     expect(groupOf(newMap(2, 1), group).holders[position]).toBe(node(2));
   });
@@ -212,8 +212,8 @@ describe('the holders of a group', () => {
 
 describe('nothing moves', () => {
   const MAP = newMap(3, 2);
-  const moving = applyAll(MAP, [{ type: 'begin-move', group: 0, epoch: 1, position: 1, member: life(6) }]);
-  const missing = applyAll(MAP, [{ type: 'remove', group: 2, epoch: 1, member: life(1) }]);
+  const moving = applyAll(MAP, [{ type: 'begin-move', group: 0, epoch: 1, position: 1, member: incarnationOf(6) }]);
+  const missing = applyAll(MAP, [{ type: 'remove', group: 2, epoch: 1, member: incarnationOf(1) }]);
 
   test.each<[string, ClusterMap, Partial<Observations>]>([
     ['while nodes of release 0.1.0 are members', MAP, { clusterVersion: 1 }],
@@ -233,7 +233,7 @@ describe('nothing moves', () => {
 
 test('a node can be drained while the only node outside a group takes another position in it', () => {
   const map = newMap(3, 2);
-  const moving = applyAll(map, [{ type: 'begin-move', group: 0, epoch: 1, position: 0, member: life(6) }]);
+  const moving = applyAll(map, [{ type: 'begin-move', group: 0, epoch: 1, position: 0, member: incarnationOf(6) }]);
   for (const now of [map, moving]) {
     const observed = observe(now, 6, {}, { members: nodes(6), clusterVersion: 2 });
     expect(planEmptying(now, observed, node(2))).toEqual({ positions: 5, capacity: 30 });

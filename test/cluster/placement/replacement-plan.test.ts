@@ -6,14 +6,14 @@ import { NEWEST_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js'
 import { defaultGroups } from '../../../src/cluster/default-layout.js';
 import { shardPositionsHeld } from '../../../src/cluster/placement/shard-counts.js';
 import { planReplacement } from '../../../src/cluster/placement/replacement-plan.js';
-import { applyAll, groupOf, life, lives, newMap, node, nodes } from '../some-maps.js';
+import { applyAll, groupOf, incarnationOf, incarnations, newMap, node, nodes } from '../some-maps.js';
 import { NOW, observe, planMapChange, TIMINGS } from '../some-observations.js';
 
 /** RS(3, 2) of n1 to n5, of which n3 is out of all groups. */
 const MAP = newMap(3, 2);
 const OUT = applyAll(
   MAP,
-  MAP.groups.map(({ id }) => ({ type: 'remove', group: id, epoch: 1, member: life(3) }) as const),
+  MAP.groups.map(({ id }) => ({ type: 'remove', group: id, epoch: 1, member: incarnationOf(3) }) as const),
 );
 /** The observation of n3, which has been silent for a long time. */
 const GONE = { 3: { incarnation: 0, leased: false } };
@@ -99,7 +99,7 @@ describe('another node gets the position of a holder', () => {
     const members = without(6, 3);
     expect(plan(MAP, 0, 6, { 3: dead }, [3])).toBeUndefined();
     expect(planMapChange(MAP, observe(MAP, 6, { 3: dead }, { members }))).toMatchObject({ type: 'remove' });
-    const joining = applyAll(OUT, [{ type: 'join', group: 0, epoch: 2, member: life(3, 2), replaces: 0 }]);
+    const joining = applyAll(OUT, [{ type: 'join', group: 0, epoch: 2, member: incarnationOf(3, 2), replaces: 0 }]);
     const second = { 3: { ...dead, incarnation: 2 } };
     expect(plan(joining, 0, 6, second, [3])).toBeUndefined();
     expect(planMapChange(joining, observe(joining, 6, second, { members }))).toMatchObject({ type: 'stop-joining' });
@@ -134,7 +134,7 @@ const placesOfAll = (map: ClusterMap) =>
 /** RS(3, 2) with seven groups on n1 to n7, each starting one node later. */
 const WIDE = applyMapCommand(
   EMPTY_MAP,
-  { type: 'create-groups', k: 3, m: 2, groups: defaultGroups(nodes(7), 3, 2), members: lives(7) },
+  { type: 'create-groups', k: 3, m: 2, groups: defaultGroups(nodes(7), 3, 2), members: incarnations(7) },
   1,
 );
 
@@ -142,7 +142,7 @@ function without3(map: ClusterMap): ClusterMap {
   const held = map.groups.filter(({ holders }) => holders.includes(node(3)));
   return applyAll(
     map,
-    held.map(({ id, epoch }) => ({ type: 'remove', group: id, epoch, member: life(3) }) as const),
+    held.map(({ id, epoch }) => ({ type: 'remove', group: id, epoch, member: incarnationOf(3) }) as const),
   );
 }
 
@@ -198,7 +198,7 @@ describe('below the cluster version that counts positions', () => {
     expect(plan(begun, 1, 7, GONE, [3], 0, 1)).toEqual(replaced(1, 7));
 
     const ended = applyAll(begun, [{ type: 'replace-holder', group: 1, epoch: 2, holder: node(3), by: node(7) }]);
-    const isolated = applyAll(ended, [{ type: 'remove', group: 1, epoch: 2, member: life(4) }]);
+    const isolated = applyAll(ended, [{ type: 'remove', group: 1, epoch: 2, member: incarnationOf(4) }]);
     expect(plan(isolated, 1, 7, { ...GONE, 4: { incarnation: 0 } }, [3, 4], 0, 1)).toEqual(replaced(1, 6, 4, 3));
     expect(plan(isolated, 1, 5, { ...GONE, 4: { incarnation: 0 } }, [3, 4], 0, 1)).toBeUndefined();
   });
@@ -206,7 +206,7 @@ describe('below the cluster version that counts positions', () => {
   test('a spare replaces only one of two missing nodes, although all groups are planned together', () => {
     let map = applyAll(
       OUT,
-      OUT.groups.map(({ id }) => ({ type: 'remove', group: id, epoch: 2, member: life(4) }) as const),
+      OUT.groups.map(({ id }) => ({ type: 'remove', group: id, epoch: 2, member: incarnationOf(4) }) as const),
     );
     const gone = { 3: silentFor(MINUTES_10), 4: silentFor(MINUTES_10) };
     for (let rounds = 0; rounds < 2; rounds++) {

@@ -3,16 +3,16 @@ import { EMPTY_MAP, type ClusterMap } from '../../../src/cluster/map/cluster-map
 import { defaultGroups } from '../../../src/cluster/default-layout.js';
 import { reportMap } from '../../../src/cluster/map/map-report.js';
 import { zonesMayFail } from '../../../src/cluster/placement/zones.js';
-import { applyAll, lives, nodes } from '../some-maps.js';
+import { applyAll, incarnations, nodes } from '../some-maps.js';
 
 function mapOf(count: number, k: number, m: number): ClusterMap {
   return applyAll(EMPTY_MAP, [
-    { type: 'create-groups', k, m, groups: defaultGroups(nodes(count), k, m), members: lives(count) },
+    { type: 'create-groups', k, m, groups: defaultGroups(nodes(count), k, m), members: incarnations(count) },
   ]);
 }
 
 /** Returns the tolerance of n1, n2 and so on in these zones, all of which vote. */
-function told(
+function reported(
   zones: string,
   k: number,
   m: number,
@@ -35,9 +35,9 @@ test.each<[string, string, number, number, readonly string[], number]>([
   ['two, where each has half of m', 'abcdeabcde', 3, 2, [], 2],
   ['none any more, when a node is down already', 'abcabc', 4, 2, ['n1'], 0],
 ])('%s', (_, zones, k, m, down, count) => {
-  expect(told(zones, k, m, down)).toBe(count);
+  expect(reported(zones, k, m, down)).toBe(count);
 });
 
 test('none, where the others have too few votes', () => {
-  expect(told('abcabc', 4, 2, [], 5)).toBe(0);
+  expect(reported('abcabc', 4, 2, [], 5)).toBe(0);
 });

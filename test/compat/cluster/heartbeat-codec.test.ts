@@ -31,8 +31,8 @@ test('the age of an unacknowledged Append is rounded up', () => {
 test('release 0.1.0, which knows no exceptions, is granted nothing while there are some', () => {
   fc.assert(
     fc.property(someHeartbeatReply, (reply) => {
-      const told = decodeHeartbeatReply(encodeHeartbeatReply({ ...reply, leaseMs: 500, exceptGroups: [3] }));
-      expect(told).toMatchObject({ leaseMs: 0, exceptGroups: [] });
+      const reported = decodeHeartbeatReply(encodeHeartbeatReply({ ...reply, leaseMs: 500, exceptGroups: [3] }));
+      expect(reported).toMatchObject({ leaseMs: 0, exceptGroups: [] });
     }),
   );
 });

@@ -155,7 +155,7 @@ describe('a database', () => {
     expect(await refusal('DATA_CORRUPT')).toMatch(reason);
   });
 
-  test("is unlocked when it is refused", async () => {
+  test('is unlocked when it is refused', async () => {
     await edit((it) => it.removeSync(records.entryKey(33)));
     await refusal('DATA_CORRUPT');
     expect(readdirSync(folder)).toEqual(['log']);

@@ -7,8 +7,8 @@ const failed = (code: unknown): Error => Object.assign(new Error('it failed'), {
 test.each(['EIO', constants.errno.EIO])(
   'a disk that fails (%s) is to be tried again before anything is removed',
   (code) => {
-    const { code: told, message } = diskError('data', 'appending', failed(code));
-    expect(told).toBe('DATA_CORRUPT');
+    const { code: reported, message } = diskError('data', 'appending', failed(code));
+    expect(reported).toBe('DATA_CORRUPT');
     expect(message).toMatch(/restart the node first.*remove it/);
   },
 );

@@ -39,7 +39,7 @@ import { encodeEntry, entryKey } from '../../../src/disk/lmdb/records.js';
 import { ByteWriter } from '../../../src/base/byte-writer.js';
 import { concatBytes } from '../../../src/base/bytes.js';
 import { crc32c } from '../../../src/base/crc32c.js';
-import { life, node, someHeartbeat } from '../../cluster/some-maps.js';
+import { incarnationOf, node, someHeartbeat } from '../../cluster/some-maps.js';
 import { directoryOf, reportOf } from '../../support/directories.js';
 import { controlFrameIn, ControlFrames } from '../../../src/grpc/peer/control-link.js';
 import { MalformedBytes } from '../../../src/base/byte-reader.js';
@@ -61,10 +61,10 @@ const someFrame = fc
       .boolean()
       .map((joinsPartitions) => concatBytes([...framesOf(messages, { buffers: withoutRecycling(), joinsPartitions })])),
   );
-const someGreeting = fc
+const someHandshake = fc
   .record({ self: fc.integer({ min: 1, max: 9 }), founded: fc.boolean(), k: fc.nat(20), m: fc.nat(10) })
   .map(({ self, founded, k, m }) =>
-    handshakeFrame({ ...life(self), clusterId: () => (founded ? CLUSTER : ''), k, m }, node(2)),
+    handshakeFrame({ ...incarnationOf(self), clusterId: () => (founded ? CLUSTER : ''), k, m }, node(2)),
   );
 const someRequests = fc.array(someAskedRequest, { minLength: 1, maxLength: 4 }).map(requestFrame);
 const someAnswers = fc
@@ -186,7 +186,7 @@ export const FRAME_TARGETS: readonly Target[] = [
     group: 'frames',
     specimens: fc
       .array(
-        fc.oneof(someFrame, someRequests, someAnswers, someGreeting, someRefusal, fc.constant(emptyFrame('ping'))),
+        fc.oneof(someFrame, someRequests, someAnswers, someHandshake, someRefusal, fc.constant(emptyFrame('ping'))),
         {
           minLength: 1,
           maxLength: 3,
@@ -238,7 +238,7 @@ export const FRAME_TARGETS: readonly Target[] = [
   {
     name: 'greeting',
     group: 'frames',
-    specimens: someGreeting.map(payloadOf),
+    specimens: someHandshake.map(payloadOf),
     read: (payload) => void readHandshake(payload),
     isRefusal: isFault,
   },

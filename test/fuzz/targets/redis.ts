@@ -175,11 +175,11 @@ export const REDIS_TARGETS: readonly Target[] = [
     ],
     // Every request gets exactly one reply.
     read: (input) => {
-      const told = new EmptyCache(SCRIPT_BOUNDS).run(Buffer.from(input).toString('latin1'), { keys: ['a', 'b'] });
-      assert.match(told, /^[-+:$*,_#%~(=][^]*\r\n$/);
-      if (told.startsWith('-')) assert.equal(told.indexOf('\r\n'), told.length - 2);
-      assert(!told.includes('hit an internal error of the server'), told);
-      if (told.startsWith('-ERR Error compiling')) throw new NoScript(told);
+      const reported = new EmptyCache(SCRIPT_BOUNDS).run(Buffer.from(input).toString('latin1'), { keys: ['a', 'b'] });
+      assert.match(reported, /^[-+:$*,_#%~(=][^]*\r\n$/);
+      if (reported.startsWith('-')) assert.equal(reported.indexOf('\r\n'), reported.length - 2);
+      assert(!reported.includes('hit an internal error of the server'), reported);
+      if (reported.startsWith('-ERR Error compiling')) throw new NoScript(reported);
     },
     isRefusal: (error) => error instanceof NoScript,
   },

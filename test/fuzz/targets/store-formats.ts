@@ -68,27 +68,27 @@ const someBatch = fc.record({
 
 /** Records copies of all visitor calls, in order. */
 function tellings(bytes: Uint8Array): unknown[] {
-  const told: unknown[] = [];
+  const reported: unknown[] = [];
   const copy = (value: unknown): unknown => {
     if (value instanceof RecordRefs)
       return Array.from({ length: value.count }, (_, i) => [value.tag(i), value.location(i), value.sizeBytes(i)]);
     return value instanceof Uint8Array ? value.slice() : value;
   };
-  const tell =
+  const record =
     (name: string) =>
     (...args: readonly unknown[]): void =>
-      void told.push([name, ...args.map(copy)]);
+      void reported.push([name, ...args.map(copy)]);
   const authContext: EntryVisitor = {
-    open: tell('open'),
-    put: tell('put'),
-    move: tell('move'),
-    remove: tell('remove'),
-    seal: tell('seal'),
-    release: tell('release'),
-    lose: tell('lose'),
+    open: record('open'),
+    put: record('put'),
+    move: record('move'),
+    remove: record('remove'),
+    seal: record('seal'),
+    release: record('release'),
+    lose: record('lose'),
   };
-  told.push(visitEntry(bytes, authContext));
-  return told;
+  reported.push(visitEntry(bytes, authContext));
+  return reported;
 }
 
 function rewritten(bytes: Uint8Array): Uint8Array {

@@ -14,7 +14,7 @@ import type { NodeId } from '../../../src/base/ids.js';
 import type { Heartbeat, HeartbeatReply } from '../../../src/cluster/leases/heartbeat.js';
 import type { NodeIdentity } from '../../../src/cluster/membership/node-identity.js';
 import type { PeerMessage } from '../../../src/raft/messages.js';
-import { life } from '../../cluster/some-maps.js';
+import { incarnationOf } from '../../cluster/some-maps.js';
 import { nodeIdentity } from '../../cluster/some-members.js';
 import { directoryOf, reportOf } from '../../support/directories.js';
 import { waitFor } from '../../support/wait-for.js';
@@ -83,7 +83,7 @@ class Peer implements PeerHandler {
     this.control.push({ from, message });
   }
 
-  onJoinRequest(_speaker: NodeIdentity, replaces: boolean): Promise<JoinAnswer> {
+  onJoinRequest(_identity: NodeIdentity, replaces: boolean): Promise<JoinAnswer> {
     this.joinsToReplace.push(replaces);
     return Promise.resolve(this.joinAnswer);
   }
@@ -156,15 +156,15 @@ describe.each([
   });
 
   const FULL_HEARTBEAT: Heartbeat = {
-    ...life(1),
+    ...incarnationOf(1),
     zone: 'rack-7',
     sequence: 3,
     answeredIn: 2,
     mapIndex: 9,
     letGo: [{ group: 1, epoch: 2 }],
-    declarations: [{ group: 1, position: 0, epoch: 2, learner: life(2), joinIndex: 7 }],
+    declarations: [{ group: 1, position: 0, epoch: 2, learner: incarnationOf(2), joinIndex: 7 }],
     brokenJoins: [{ group: 2, joinIndex: 8 }],
-    unacknowledged: [{ nodeId: life(3).nodeId, ageMs: 40 }],
+    unacknowledged: [{ nodeId: incarnationOf(3).nodeId, ageMs: 40 }],
     lastIndexes: [{ group: 0, index: 2 ** 40 }],
     freeBytes: 2 ** 35,
     mostPlaces: 9,
@@ -196,7 +196,7 @@ describe.each([
     damaged: [{ group: 3, epoch: 4 }],
   };
   const FULL_REPLY: HeartbeatReply = {
-    incarnation: life(1).incarnation,
+    incarnation: incarnationOf(1).incarnation,
     sequence: 3,
     term: 2,
     leaseMs: 500,
@@ -206,7 +206,9 @@ describe.each([
     handOver: [{ group: 2, epoch: 3 }],
     leaveRefused: true,
     unreachable: ['n3' as NodeId],
-    troubles: [{ group: 1, epoch: 2, over: [life(1).nodeId], silent: [life(2).nodeId], isLost: true }],
+    troubles: [
+      { group: 1, epoch: 2, over: [incarnationOf(1).nodeId], silent: [incarnationOf(2).nodeId], isLost: true },
+    ],
   };
 
   test.each([1, 2])(

@@ -82,14 +82,14 @@ test('messages above the size of a frame have frames of their own', async () => 
 test('fast input leaves time in every event-loop iteration for other work', async () => {
   const { a, b } = await linkedPair();
   const count = 40;
-  const perTurn = [0];
+  const perIteration = [0];
   const handle = b.onMessages.bind(b);
   b.onMessages = (from, messages) => {
-    perTurn.push((perTurn.pop() ?? 0) + messages.length);
+    perIteration.push((perIteration.pop() ?? 0) + messages.length);
     handle(from, messages);
   };
   const nextIteration = (): void => {
-    perTurn.push(0);
+    perIteration.push(0);
     if (b.received.length < count) setImmediate(nextIteration);
   };
   setImmediate(nextIteration);
@@ -97,7 +97,7 @@ test('fast input leaves time in every event-loop iteration for other work', asyn
     a.links.send(b.self.nodeId, append(index, new Uint8Array(200 * 1024)));
   }
   await waitFor('all have arrived', () => b.received.length === count);
-  expect(Math.max(...perTurn)).toBeLessThanOrEqual(2);
+  expect(Math.max(...perIteration)).toBeLessThanOrEqual(2);
 });
 
 test('both directions between two nodes are connections of their own', async () => {
@@ -147,20 +147,20 @@ test('a backoff is cut short once per incarnation, so that failing ends do not t
   const a = await LinkPeer.open(linkSelf('n1', 11), PATIENT);
   a.links.setPeers([{ nodeId: nodeId('n2'), dataAddress: `127.0.0.1:${dead}` }]);
   await waitFor('the first attempt has failed', () => failedAttempts(a) === 1);
-  const greet = async (life: number): Promise<void> => {
+  const handshake = async (generation: number): Promise<void> => {
     const before = a.events.length;
-    const b = await LinkPeer.open(linkSelf('n2', life));
+    const b = await LinkPeer.open(linkSelf('n2', generation));
     b.links.setPeers([a.address]);
     await waitFor('n2 has greeted', () => a.events.length > before);
     await b.links.close();
     await waitFor('n2 is gone', () => a.events.length > before + 1);
   };
-  await greet(22);
+  await handshake(22);
   expect(attempts()).toBe(2);
   await waitFor('the second attempt has failed', () => failedAttempts(a) === 2);
-  await greet(22);
+  await handshake(22);
   expect(attempts()).toBe(2);
-  await greet(23);
+  await handshake(23);
   expect(attempts()).toBe(3);
 });
 
@@ -191,8 +191,8 @@ test('a peer that is not wanted any more is disconnected either way, others are 
   const c = await LinkPeer.open(linkSelf('n3', 33));
   c.links.setPeers([a.address]);
   a.links.setPeers([b.address, c.address]);
-  const heard = (): boolean => [b, c].every(({ links }) => links.connectedTo(a.self.nodeId) === 11);
-  await waitFor('all hear each other', () => heard() && a.links.connectedTo(c.self.nodeId) === 33);
+  const received = (): boolean => [b, c].every(({ links }) => links.connectedTo(a.self.nodeId) === 11);
+  await waitFor('all hear each other', () => received() && a.links.connectedTo(c.self.nodeId) === 33);
   a.links.setPeers([c.address]);
   expect(a.links.connectedTo(b.self.nodeId)).toBeUndefined();
   await waitFor('the end is told', () => a.events.includes('disconnected n2/22'));

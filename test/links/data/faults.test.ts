@@ -25,7 +25,7 @@ function withFlippedBit(frame: Uint8Array, bit: number): Uint8Array {
 }
 
 /** Starts a fake peer that sends to n1. n1 reconnects to it whenever a connection closes. */
-class HandSpeaker {
+class FakeSender {
   private readonly server: HandServer;
   private used = 0;
 
@@ -33,10 +33,10 @@ class HandSpeaker {
     this.server = server;
   }
 
-  static async open(a: LinkPeer): Promise<HandSpeaker> {
+  static async open(a: LinkPeer): Promise<FakeSender> {
     const server = await HandServer.open((end) => end.socket.write(handshakeFrame(linkSelf('n2', 22), N1)));
     a.links.setPeers([server.peer('n2')]);
-    return new HandSpeaker(server);
+    return new FakeSender(server);
   }
 
   /** The next connection. */
@@ -73,7 +73,7 @@ describe('wrong bytes', () => {
 
   test('every flipped bit of a frame is noticed, and nothing of the frame is handed on', async () => {
     const a = await LinkPeer.open(linkSelf('n1'), { ...FAST, longestPauseMs: FAST.firstPauseMs });
-    const nodeIdentity = await HandSpeaker.open(a);
+    const nodeIdentity = await FakeSender.open(a);
     const bits = frameOf(append(1)).length * 8;
     for (let bit = 0; bit < bits; bit += 13) {
       const end = await nodeIdentity.next();
@@ -85,7 +85,7 @@ describe('wrong bytes', () => {
 
   test('frames before the wrong one count, and the peer is heard again', async () => {
     const a = await LinkPeer.open(linkSelf('n1'));
-    const nodeIdentity = await HandSpeaker.open(a);
+    const nodeIdentity = await FakeSender.open(a);
     const end = await nodeIdentity.next();
     end.socket.write(frameOf(append(1)));
     await waitFor('it has arrived', () => a.received.length === 1);
@@ -106,7 +106,7 @@ describe('wrong bytes', () => {
 
   test('a second greeting, and a frame whose messages cannot be read, are faults', async () => {
     const a = await LinkPeer.open(linkSelf('n1'));
-    const nodeIdentity = await HandSpeaker.open(a);
+    const nodeIdentity = await FakeSender.open(a);
     for (const frame of [handshakeFrame(linkSelf('n2', 22), N1), emptyFrame('messages')]) {
       const end = await nodeIdentity.next();
       end.socket.write(frame);
@@ -157,7 +157,7 @@ describe('silence', () => {
 
   test('a peer that answers no pings is disconnected by the receiving end', async () => {
     const a = await LinkPeer.open(linkSelf('n1'), QUICK);
-    const end = await (await HandSpeaker.open(a)).next();
+    const end = await (await FakeSender.open(a)).next();
     await waitFor('it is given up', () => a.events.length >= 2);
     expect(a.events.slice(0, 2)).toEqual(['incoming n2/22', 'incoming n2/22']);
     expect(end.types.slice(0, 2)).toEqual(['greeting', 'ping']);
@@ -166,7 +166,7 @@ describe('silence', () => {
 
   test('a peer that answers no pings is unresponsive before its link is closed', async () => {
     const a = await LinkPeer.open(linkSelf('n1'), FAST);
-    const nodeIdentity = await HandSpeaker.open(a);
+    const nodeIdentity = await FakeSender.open(a);
     await nodeIdentity.next();
     await greeted(a);
     await waitFor('both directions are connected', () => a.events.length >= 2);

@@ -28,9 +28,13 @@ export function incarnation(value: number): Incarnation {
   return value;
 }
 
-export function linkSelf(name: string, life = 1, other: { clusterId?: string; k?: number; m?: number } = {}): LinkSelf {
+export function linkSelf(
+  name: string,
+  generation = 1,
+  other: { clusterId?: string; k?: number; m?: number } = {},
+): LinkSelf {
   const { clusterId = CLUSTER, k = 3, m = 2 } = other;
-  return { nodeId: nodeId(name), incarnation: incarnation(life), clusterId: () => clusterId, k, m };
+  return { nodeId: nodeId(name), incarnation: incarnation(generation), clusterId: () => clusterId, k, m };
 }
 
 /** An Append with one entry of `bytes`. */
@@ -126,8 +130,8 @@ export class LinkPeer implements DataLinkHandler {
   }
 }
 
-function name({ nodeId: id, incarnation: life }: GroupMember): string {
-  return `${id}/${life}`;
+function name({ nodeId: id, incarnation: generation }: GroupMember): string {
+  return `${id}/${generation}`;
 }
 
 /** One end of a connection, driven by the test. */

@@ -55,10 +55,10 @@ export class AskedNode {
   }
 
   /**
-   * @param tells Returns the advertised address of the data port, by default the real one. Nodes of an older version
+   * @param advertises Returns the advertised address of the data port, by default the real one. Nodes of an older version
    * advertise none.
    */
-  static async open(self = linkSelf('n2'), tells?: 'nothing' | { readonly address: string }): Promise<AskedNode> {
+  static async open(self = linkSelf('n2'), advertises?: 'nothing' | { readonly address: string }): Promise<AskedNode> {
     const node = new AskedNode();
     node.cache.clusterId = linkSelf('n2').clusterId(); // its client port is always that of the cluster
     opened.push(node);
@@ -72,8 +72,8 @@ export class AskedNode {
       metrics: new MetricsRecorder(),
       timings: FAST,
     });
-    const dataAddress = typeof tells === 'object' ? tells.address : `127.0.0.1:${node.links.port}`;
-    const linkPeer = tells === 'nothing' ? undefined : { nodeId: nodeId('n2'), dataAddress };
+    const dataAddress = typeof advertises === 'object' ? advertises.address : `127.0.0.1:${node.links.port}`;
+    const linkPeer = advertises === 'nothing' ? undefined : { nodeId: nodeId('n2'), dataAddress };
     const { service } = node.cache;
     node.clientServer = new ClientServer(service, NO_ADMIN, NULL_LOGGER, linkPeer);
     node.port = await node.clientServer.listen('127.0.0.1:0');
@@ -124,7 +124,9 @@ export class Asker {
   }
 
   /** The requests so far, by transport. */
-  by(way: 'link' | 'session'): number {
-    return this.metrics.countersOf('forwardedRequests').find(({ labels }) => labels['way'] === way)?.value.total ?? 0;
+  by(transport: 'link' | 'session'): number {
+    return (
+      this.metrics.countersOf('forwardedRequests').find(({ labels }) => labels['way'] === transport)?.value.total ?? 0
+    );
   }
 }

@@ -12,7 +12,7 @@ import { raftTopology } from '../../support/topology.js';
 import { waitFor } from '../../support/wait-for.js';
 
 const CLUSTER = 'c'.repeat(32);
-const NEWS = Buffer.from('news');
+const CHANNEL = Buffer.from('news');
 const refuse = (): Promise<never> => Promise.reject(new Error('nobody asks'));
 
 const nodes = new Set<FakeNode>();
@@ -45,7 +45,7 @@ class FakeNode {
   }
 }
 
-class Heard implements Subscriber {
+class Received implements Subscriber {
   readonly texts: string[] = [];
 
   onMessage({ data }: Message, pattern: Uint8Array | undefined): void {
@@ -62,12 +62,12 @@ async function cluster(count: number): Promise<{ readonly start: (i: number) => 
 }
 
 const publish = (node: FakeNode, text: string, isSharded = false): Promise<number> =>
-  node.pubSub.publish(isSharded, NEWS, Buffer.from(text));
+  node.pubSub.publish(isSharded, CHANNEL, Buffer.from(text));
 
-async function listen(node: FakeNode, subject: Subject = 'channel', name = NEWS): Promise<Heard> {
-  const heard = new Heard();
-  await node.pubSub.subscribe(subject, [name], heard);
-  return heard;
+async function listen(node: FakeNode, subject: Subject = 'channel', name = CHANNEL): Promise<Received> {
+  const received = new Received();
+  await node.pubSub.subscribe(subject, [name], received);
+  return received;
 }
 
 test('a subscriber at any node receives what is published at any other, in order, and is counted', async () => {
@@ -82,7 +82,7 @@ test('a subscriber at any node receives what is published at any other, in order
   expect(byPattern.texts).toEqual(counts.map((_, i) => `n*: ${i}`));
   expect(await publish(b, 'for the shard', true)).toBe(1);
   expect(sharded.texts).toEqual(['for the shard']);
-  expect(await c.pubSub.count('channel', [NEWS, Buffer.from('other')])).toEqual([1, 0]);
+  expect(await c.pubSub.count('channel', [CHANNEL, Buffer.from('other')])).toEqual([1, 0]);
   expect((await a.pubSub.names('pattern')).map(String)).toEqual([String(Uint8Array.from(Buffer.from('n*')))]);
 });
 
@@ -93,9 +93,9 @@ test('a confirmed subscriber misses nothing, even at a node that has just return
   expect(await publish(a, 'before')).toBe(0);
   for (let round = 0; round < 5; round++) {
     const b = await start(1);
-    const heard = await listen(b);
+    const received = await listen(b);
     expect(await publish(a, `round ${round}`)).toBe(1);
-    expect(heard.texts).toEqual([`round ${round}`]);
+    expect(received.texts).toEqual([`round ${round}`]);
     await b.stop();
   }
 });
@@ -103,7 +103,7 @@ test('a confirmed subscriber misses nothing, even at a node that has just return
 test('other subscribers receive everything while a node dies', async () => {
   const { start } = await cluster(3);
   const [a, b, c] = [await start(0), await start(1), await start(2)];
-  const heard = await listen(b);
+  const received = await listen(b);
   await listen(c);
   const counts: Promise<number>[] = [];
   for (let i = 0; i < 300; i++) {
@@ -112,25 +112,25 @@ test('other subscribers receive everything while a node dies', async () => {
     if (i % 10 === 0) await new Promise((resolve) => setImmediate(resolve));
   }
   await Promise.all(counts);
-  await waitFor('all have arrived', () => heard.texts.length === 300);
-  expect(heard.texts).toEqual(counts.map((_, i) => String(i)));
+  await waitFor('all have arrived', () => received.texts.length === 300);
+  expect(received.texts).toEqual(counts.map((_, i) => String(i)));
 });
 
 test('a client that has unsubscribed receives nothing more', async () => {
   const { start } = await cluster(2);
   const [a, b] = [await start(0), await start(1)];
-  const heard = await listen(b);
+  const received = await listen(b);
   await publish(a, '1');
-  b.pubSub.unsubscribe('channel', [NEWS], heard);
+  b.pubSub.unsubscribe('channel', [CHANNEL], received);
   expect(await publish(a, '2')).toBe(0);
-  expect(heard.texts).toEqual(['1']);
+  expect(received.texts).toEqual(['1']);
 });
 
 test('a message of many megabytes arrives whole', async () => {
   const { start } = await cluster(2);
   const [a, b] = [await start(0), await start(1)];
   let bytes = 0;
-  await b.pubSub.subscribe('channel', [NEWS], { onMessage: ({ data }) => (bytes = data.length) });
-  expect(await a.pubSub.publish(false, NEWS, Buffer.alloc(40 * 1024 * 1024))).toBe(1);
+  await b.pubSub.subscribe('channel', [CHANNEL], { onMessage: ({ data }) => (bytes = data.length) });
+  expect(await a.pubSub.publish(false, CHANNEL, Buffer.alloc(40 * 1024 * 1024))).toBe(1);
   expect(bytes).toBe(40 * 1024 * 1024);
 });

@@ -103,13 +103,13 @@ class Soak {
       const workers = Array.from({ length: WORKERS }, (_, i) => this.start('work', `worker-${i + 1}`));
       const adder = this.start('add');
       let [firstAfterKills, killAtMs] = [0, performance.now() + KILL_EVERY_MS];
-      const look = (left: readonly number[]): Tally => {
+      const check = (left: readonly number[]): Tally => {
         const [acknowledged = [], ...worked] = [adder, ...workers].map((one) => this.notesOf(one));
         return tally({ acknowledged, worked, left, firstAfterKills });
       };
       for (let [before, movedAtMs] = ['', performance.now()]; performance.now() - movedAtMs < maxWaitMs;) {
         await pause(CHECK_INTERVAL_MS);
-        const { acknowledged, lost: notWorked } = look([]);
+        const { acknowledged, lost: notWorked } = check([]);
         if (!adder.running && notWorked === 0) break;
         if (before !== `${acknowledged} ${notWorked}`)
           [before, movedAtMs] = [`${acknowledged} ${notWorked}`, performance.now()];
@@ -122,7 +122,7 @@ class Soak {
       const lister = this.start('left');
       await lister.ended;
       if (lister.exitCode !== 0) throw new Finding('stuck', `the queue cannot be read:\n${lister.tail()}`);
-      return look(this.notesOf(lister));
+      return check(this.notesOf(lister));
     } finally {
       await Promise.all(this.processes.map((one) => one.kill()));
       balancer.close();

@@ -40,8 +40,8 @@ export class Contention {
    * Stops after that many successful operations, and fails unless the history is linearizable.
    * @returns The number of successful operations.
    */
-  async settle(least = 0): Promise<number> {
-    await until(`${least} operations are done`, () => this.done >= least);
+  async settle(minimum = 0): Promise<number> {
+    await until(`${minimum} operations are done`, () => this.done >= minimum);
     this.stopped = true;
     await Promise.all(this.lanes);
     const operations = this.recorder.operations();

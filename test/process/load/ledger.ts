@@ -58,9 +58,9 @@ export class Ledger {
    */
   read(key: string): (value: string | undefined) => void {
     const account = this.accountOf(key);
-    const least = account.settled;
+    const minimum = account.settled;
     return (value) => {
-      const problem = problemWith(key, value, least, account);
+      const problem = problemWith(key, value, minimum, account);
       if (problem === undefined) account.settled = Math.max(account.settled, numberIn(value));
       else this.violations.push(`${key}: ${problem}`);
     };
@@ -85,10 +85,10 @@ function numberIn(value: string | undefined): number {
 }
 
 /** Returns the violation, or undefined if the read is valid. */
-function problemWith(key: string, value: string | undefined, least: number, account: Account): string | undefined {
+function problemWith(key: string, value: string | undefined, minimum: number, account: Account): string | undefined {
   const number = numberIn(value);
   if (value !== undefined && value !== valueOf(key, number)) return `somebody else's bytes: ${value.slice(0, 60)}`;
-  if (number < least) return `write ${least} was acknowledged or read before, and then ${number} was read`;
+  if (number < minimum) return `write ${minimum} was acknowledged or read before, and then ${number} was read`;
   if (number > account.sent) return `write ${number} was read before it was sent`;
   if (account.refused.has(number)) return `write ${number} was definitely not done, and was read`;
   return undefined;

@@ -9,7 +9,7 @@ const LONGEST_MS = 100;
  * test waits for.
  * @param askedAtMs From `performance.now()`.
  */
-export function rest(leastMs: number, askedAtMs: number): Promise<void> {
-  const ms = Math.max(leastMs, Math.min(LONGEST_MS, RESTS_TIMES * (performance.now() - askedAtMs)));
+export function rest(minMs: number, askedAtMs: number): Promise<void> {
+  const ms = Math.max(minMs, Math.min(LONGEST_MS, RESTS_TIMES * (performance.now() - askedAtMs)));
   return new Promise((resolve) => setTimeout(resolve, ms));
 }

@@ -86,7 +86,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
       cwd: cluster.folder,
     });
     onTestFinished(() => child.kill());
-    await child.says('in sync');
+    await child.waitForOutput('in sync');
     return child;
   }
 

@@ -12,12 +12,12 @@ test.each<[string, number, (number: number) => string, ((number: number) => stri
   ['HSET', 450, (i) => `hset key ${i % 1_000} ${element(i)}`],
   ['ZADD', 1_100, (i) => `zadd key ${score(i)} ${element(i)}`],
   ['XADD', 600, (i) => `xadd key ${i + 1} f ${element(i)}`],
-])('%s on 1,000 elements writes less than %i bytes of records', (_, most, fill, command = fill) => {
+])('%s on 1,000 elements writes less than %i bytes of records', (_, maximum, fill, command = fill) => {
   const redis = new CommandsOnAStore();
   for (let i = 0; i < 1_000; i++) redis.line(fill(i));
   const { calls } = vi.spyOn(redis.cache.store.segmentStore.partition, 'append').mock;
   for (let i = 1_000; i < 1_200; i++) expect(redis.line(command(i))).not.toMatch(/^-/);
-  expect(calls.reduce((sum, call) => sum + call[7], 0) / 200).toBeLessThan(most);
+  expect(calls.reduce((sum, call) => sum + call[7], 0) / 200).toBeLessThan(maximum);
 });
 
 test('a sorted set of ten members is one record that holds each once, also when it is restored', () => {

@@ -120,12 +120,12 @@ test('a subscriber that does not read is disconnected, and the others receive ev
   for (const socket of [slow, quick]) await socket?.ask('SUBSCRIBE', 'news');
   slow?.socket.pause();
   const megabyte = 'x'.repeat(1024 * 1024);
-  let told = '';
-  for (let i = 0; i < 200 && told !== ':1\r\n'; i++) {
-    told = (await writer?.ask('PUBLISH', 'news', megabyte)) ?? '';
+  let reported = '';
+  for (let i = 0; i < 200 && reported !== ':1\r\n'; i++) {
+    reported = (await writer?.ask('PUBLISH', 'news', megabyte)) ?? '';
     expect(await quick?.reply()).toHaveLength(bulk('message').length + bulk('news').length + bulk(megabyte).length + 4);
   }
-  expect(told).toBe(':1\r\n');
+  expect(reported).toBe(':1\r\n');
 });
 
 test('a user with channel patterns may use only the matching channels', async () => {

@@ -111,7 +111,7 @@ export class CountedCluster {
       return { watch, scripts: engine, wallMs: () => startMs };
     });
     nodes.clusterVersion = NEWEST_CLUSTER_VERSION;
-    await nodes.tellMap(5, newMap(2, 1));
+    await nodes.updateMap(5, newMap(2, 1));
     const port = await FakeRedisPort.open((asked, timeoutMs) => execute(nodes.node(1).side, asked, timeoutMs));
     port.cache.setTopology(topologyOf('ecc', nodes.node(1).side));
     return new CountedCluster(nodes, port, await port.connect());

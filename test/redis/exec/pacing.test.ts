@@ -13,11 +13,11 @@ test.each([0, 1, ITEMS_PER_PIECE, ITEMS_PER_PIECE + 1, 9_999])(
 );
 
 test('the number of comparisons between two pauses of a sort is bounded', () => {
-  let [compared, most] = [0, 0];
+  let [compared, maximum] = [0, 0];
   const pieces = sortPaced(itemsOf(100_000), (a, b) => {
-    most = Math.max(most, ++compared);
+    maximum = Math.max(maximum, ++compared);
     return a.key - b.key;
   });
   while (pieces.next().done !== true) compared = 0;
-  expect(most).toBeLessThan(15 * ITEMS_PER_PIECE);
+  expect(maximum).toBeLessThan(15 * ITEMS_PER_PIECE);
 });

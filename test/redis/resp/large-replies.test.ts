@@ -30,10 +30,10 @@ test.each([
   const reply = replyFrom(command, [Buffer.from('key')], [{ type: 'get', value, version: 1 }]);
   if (!isLarge(reply)) throw new Error('it is put together at once');
   const pieces = reply.inPieces();
-  let turns = 1;
+  let iterations = 1;
   let next = pieces.next();
-  for (; next.done !== true; next = pieces.next()) turns++;
-  expect(turns).toBeGreaterThan(2);
+  for (; next.done !== true; next = pieces.next()) iterations++;
+  expect(iterations).toBeGreaterThan(2);
   for (const protocol of [2, 3] as const) {
     expect(Buffer.compare(sent(next.value, protocol), sent(reply, protocol))).toBe(0);
   }

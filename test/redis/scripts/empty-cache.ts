@@ -60,7 +60,7 @@ export function longIncrement(): ScriptedTransaction {
 }
 
 /** The reply of a script, as text. */
-export function toldBy(reply: KvReply | undefined): string {
+export function replyOf(reply: KvReply | undefined): string {
   return reply?.type === 'transaction' ? Buffer.from(reply.encodedReply ?? []).toString('latin1') : `${reply?.type}`;
 }
 

@@ -263,23 +263,20 @@ test('commands that copy a large value repeatedly are not run in one step', () =
 test.each([
   ['ltrim a 0 9', 'RPUSH', 1, 40_000],
   ['zremrangebyscore a 5 +inf', 'ZADD', 2, 2_000],
-])(
-  '%s with many elements is deferred to run in steps, except in an atomic transaction',
-  (line, add, words, size) => {
-    const cache = unstagedCache();
-    const fill = `local words = {}
+])('%s with many elements is deferred to run in steps, except in an atomic transaction', (line, add, words, size) => {
+  const cache = unstagedCache();
+  const fill = `local words = {}
     for i = 0, 499 do for _ = 1, ${words} do words[#words + 1] = ARGV[1] + i end end
     return redis.call('${add}', KEYS[1], unpack(words))`;
-    for (let from = 0; from < size; from += 500) cache.run(fill, { keys: ['a'], args: [`${from}`] });
-    const outcomeOf = (lines: readonly string[], watched: readonly SeenKey[] = []): CommandReplies => {
-      const commands = lines.map((each) => each.split(' ').map((word) => Buffer.from(word)));
-      const program = encodeCommands({ watched, commands, protocol: 2 });
-      cache.engine.begin((read) => cache.store.read(read, cache.nowMs), cache.nowMs);
-      const keys = ['a', 'b'].map((key) => ({ type: 'get', key: Buffer.from(key) }) as const);
-      return decodeReplies(cache.engine.run({ program, readsOnly: false }, keys).encodedReply);
-    };
-    expect(outcomeOf([line])).toBe('tooLarge');
-    expect(outcomeOf([line, 'PING'])).toHaveLength(2);
-    expect(outcomeOf([line], [{ key: Buffer.from('b'), version: 0, expiresAtMs: null }])).toHaveLength(1);
-  },
-);
+  for (let from = 0; from < size; from += 500) cache.run(fill, { keys: ['a'], args: [`${from}`] });
+  const outcomeOf = (lines: readonly string[], watched: readonly SeenKey[] = []): CommandReplies => {
+    const commands = lines.map((each) => each.split(' ').map((word) => Buffer.from(word)));
+    const program = encodeCommands({ watched, commands, protocol: 2 });
+    cache.engine.begin((read) => cache.store.read(read, cache.nowMs), cache.nowMs);
+    const keys = ['a', 'b'].map((key) => ({ type: 'get', key: Buffer.from(key) }) as const);
+    return decodeReplies(cache.engine.run({ program, readsOnly: false }, keys).encodedReply);
+  };
+  expect(outcomeOf([line])).toBe('tooLarge');
+  expect(outcomeOf([line, 'PING'])).toHaveLength(2);
+  expect(outcomeOf([line], [{ key: Buffer.from('b'), version: 0, expiresAtMs: null }])).toHaveLength(1);
+});

@@ -61,11 +61,11 @@ describe('a pipeline', () => {
     const began = performance.now();
     const clock = vi.spyOn(performance, 'now').mockImplementation(() => began + asked.length);
     const askedInTurns = new Set<number>();
-    const look = (): void => {
-      if (askedInTurns.add(asked.length) && asked.length < 120) setImmediate(look);
+    const check = (): void => {
+      if (askedInTurns.add(asked.length) && asked.length < 120) setImmediate(check);
     };
     client.send(Buffer.concat(Array.from({ length: 120 }, (_, i) => request('SET', `k${i}`, 'v'))));
-    look();
+    check();
     await arrived(120).finally(() => clock.mockRestore());
     expect([...askedInTurns].some((count) => count > 0 && count < 120)).toBe(true);
   });

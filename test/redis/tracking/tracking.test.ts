@@ -28,7 +28,7 @@ beforeEach(async () => {
 afterEach(() => port.close());
 
 /** Sends the lines as a pipeline, and returns everything received until they are answered, without lengths and OKs. */
-async function say(socket: RedisSocket, ...lines: string[]): Promise<string> {
+async function send(socket: RedisSocket, ...lines: string[]): Promise<string> {
   const words: string[] = [];
   for (const sent of [lines, []]) {
     socket.send([...sent, 'PING end', ''].join('\r\n'));
@@ -40,26 +40,26 @@ async function say(socket: RedisSocket, ...lines: string[]): Promise<string> {
 }
 
 test('a key that was read is invalidated once, and nothing is tracked for a client that has stopped', async () => {
-  await say(reader, 'CLIENT TRACKING ON', 'SELECT 2', 'MGET a b');
-  await say(writer, 'SET b 1', 'SELECT 2', 'SET a 1', 'SET a 2', 'SET c 1');
-  expect(await say(reader)).toBe('invalidate a');
-  await say(reader, 'CLIENT TRACKING OFF');
+  await send(reader, 'CLIENT TRACKING ON', 'SELECT 2', 'MGET a b');
+  await send(writer, 'SET b 1', 'SELECT 2', 'SET a 1', 'SET a 2', 'SET c 1');
+  expect(await send(reader)).toBe('invalidate a');
+  await send(reader, 'CLIENT TRACKING OFF');
   expect(port.watch.isEmpty).toBe(true);
 });
 
 test('an invalidation never overtakes the reply with its key, and waits for no other', async () => {
-  await say(reader, 'CLIENT TRACKING ON', 'SET a old', 'GET b');
-  meanwhile = () => say(writer, 'MSET a new b new');
-  expect(await say(reader, 'GET a')).toBe('invalidate b old invalidate a');
-  meanwhile = () => say(writer, 'FLUSHALL');
-  expect(await say(reader, 'GET a')).toBe('invalidate _ new invalidate _');
+  await send(reader, 'CLIENT TRACKING ON', 'SET a old', 'GET b');
+  meanwhile = () => send(writer, 'MSET a new b new');
+  expect(await send(reader, 'GET a')).toBe('invalidate b old invalidate a');
+  meanwhile = () => send(writer, 'FLUSHALL');
+  expect(await send(reader, 'GET a')).toBe('invalidate _ new invalidate _');
 });
 
 test.each([
   ['OPTIN', 'YES', 'invalidate a invalidate b'],
   ['OPTOUT', 'NO', 'invalidate c'],
-])('with %s, CACHING %s applies to the next command or transaction', async (mode, answer, told) => {
-  await say(
+])('with %s, CACHING %s applies to the next command or transaction', async (mode, answer, reported) => {
+  await send(
     reader,
     `CLIENT TRACKING ON ${mode}`,
     `CLIENT CACHING ${answer}`,
@@ -69,50 +69,50 @@ test.each([
     'EXEC',
     'GET c',
   );
-  await say(writer, 'MSET a 1 b 1 c 1');
-  expect(await say(reader)).toBe(told);
+  await send(writer, 'MSET a 1 b 1 c 1');
+  expect(await send(reader)).toBe(reported);
 });
 
 test("with NOLOOP, a client's own writes are skipped", async () => {
-  expect(await say(reader, 'CLIENT TRACKING ON BCAST NOLOOP', 'SET a 1')).toBe('');
-  await say(writer, 'SET a 2');
-  expect(await say(reader, 'CLIENT TRACKINGINFO')).toBe('invalidate a flags on bcast noloop redirect :0 prefixes');
+  expect(await send(reader, 'CLIENT TRACKING ON BCAST NOLOOP', 'SET a 1')).toBe('');
+  await send(writer, 'SET a 2');
+  expect(await send(reader, 'CLIENT TRACKINGINFO')).toBe('invalidate a flags on bcast noloop redirect :0 prefixes');
 });
 
 test("a client's own write without an event does not suppress the invalidation of a later read", async () => {
-  await say(reader, 'CLIENT TRACKING ON NOLOOP', 'SET a 1');
-  await say(reader, 'GET a');
-  await say(writer, 'SET a 2');
-  expect(await say(reader)).toBe('invalidate a');
+  await send(reader, 'CLIENT TRACKING ON NOLOOP', 'SET a 1');
+  await send(reader, 'GET a');
+  await send(writer, 'SET a 2');
+  expect(await send(reader)).toBe('invalidate a');
 });
 
 test('invalidations are redirected to a RESP2 connection', async () => {
   const listener = await port.connect();
-  const id = await say(listener, 'CLIENT ID');
+  const id = await send(listener, 'CLIENT ID');
   await listener.ask('SUBSCRIBE', '__redis__:invalidate');
-  expect(await say(reader, `CLIENT TRACKING ON REDIRECT ${id.slice(1)}`, 'CLIENT GETREDIR', 'GET a')).toBe(`${id} _`);
-  await say(writer, 'SET a 1');
-  expect(await say(listener)).toBe('message __redis__:invalidate a');
+  expect(await send(reader, `CLIENT TRACKING ON REDIRECT ${id.slice(1)}`, 'CLIENT GETREDIR', 'GET a')).toBe(`${id} _`);
+  await send(writer, 'SET a 1');
+  expect(await send(listener)).toBe('message __redis__:invalidate a');
 });
 
 test('no client receives the names of keys that it may not access', async () => {
-  await say(reader, 'CLIENT TRACKING ON BCAST');
+  await send(reader, 'CLIENT TRACKING ON BCAST');
   access.setUsers([
     { name: 'default', role: 'read', prefixes: [Buffer.from('shop:')], passwords: [], needsNoPassword: true },
   ]);
   for (const key of ['bank:1', 'shop:1']) port.watch.onChanged(Buffer.from(key));
-  expect(await say(reader)).toBe('invalidate shop:1');
+  expect(await send(reader)).toBe('invalidate shop:1');
 });
 
 test.each(['PREFIX a', 'BCAST OPTIN', 'BCAST PREFIX a PREFIX ab', 'REDIRECT 99', 'REDIRECT'])(
   '%s is refused',
   async (words) => {
-    expect(await say(reader, `CLIENT TRACKING ON ${words}`, 'CLIENT GETREDIR')).toMatch(/^-ERR .* :-1$/);
+    expect(await send(reader, `CLIENT TRACKING ON ${words}`, 'CLIENT GETREDIR')).toMatch(/^-ERR .* :-1$/);
   },
 );
 
 test('a client with replies turned off still gets push messages', async () => {
   const silent = ['CLIENT REPLY OFF', 'GET a', 'INCR a', 'NONSENSE', 'CLIENT REPLY ON'];
-  expect(await say(reader, 'CLIENT TRACKING ON', ...silent)).toBe('invalidate a');
-  expect(await say(reader, 'CLIENT REPLY SKIP', 'INCR a', 'INCR a')).toBe(':3');
+  expect(await send(reader, 'CLIENT TRACKING ON', ...silent)).toBe('invalidate a');
+  expect(await send(reader, 'CLIENT REPLY SKIP', 'INCR a', 'INCR a')).toBe(':3');
 });

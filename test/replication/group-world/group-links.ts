@@ -32,7 +32,7 @@ export interface GroupLinksDeps {
   /** The number of world steps so far, in which stalls are measured. */
   readonly steps: () => number;
   /** Called when the node has received an event, so that its effects are executed. */
-  onTold(node: GroupNode): void;
+  onReported(node: GroupNode): void;
   /** Called when `to` has received the message, so that its effects are executed. */
   onDelivered(from: GroupMember, to: GroupNode, message: DataMessage): void;
 }
@@ -145,8 +145,8 @@ export class GroupLinks {
     link.stalledUntil = 0;
     to.replica?.onIncoming(from.self);
     from.replica?.onConnected(to.self);
-    this.deps.onTold(from);
-    this.deps.onTold(to);
+    this.deps.onReported(from);
+    this.deps.onReported(to);
   }
 
   private reset(from: GroupNode, to: GroupNode): void {
@@ -156,8 +156,8 @@ export class GroupLinks {
     link.queue.length = 0;
     if (to.self !== undefined) from.replica?.onDisconnected(to.self);
     if (from.self !== undefined) to.replica?.onIncoming(from.self);
-    this.deps.onTold(from);
-    this.deps.onTold(to);
+    this.deps.onReported(from);
+    this.deps.onReported(to);
   }
 }
 

@@ -19,7 +19,7 @@ import { type Effect, recordingPort } from '../recording-port.js';
 export const LAYOUT = new SegmentLayout([{ count: 0xffff, bytes: 4096 }]);
 const MAX_KEY_BYTES = 100;
 /** While memory is unreliable, one in this many checks finds none free. */
-const ROOM_ONE_IN = 10;
+const LOW_MEMORY_ONE_IN = 10;
 
 export interface GroupNode {
   readonly nodeId: NodeId;
@@ -39,23 +39,23 @@ export interface GroupNodesDeps {
   readonly codec: ErasureCodec;
   readonly prng: Prng;
   /** The seed for the memory checks. They have their own random stream, since nodes draw from it within their steps. */
-  readonly roomSeed: number;
+  readonly memorySeed: number;
 }
 
 export class GroupNodes {
   /** Data holders first, in the order of the map that creates the group. */
   readonly all: readonly GroupNode[];
   /** Whether memory is occasionally low for a moment. */
-  isRoomFitful = false;
+  isMemoryUnreliable = false;
   private readonly deps: GroupNodesDeps;
-  private readonly roomPrng: Prng;
+  private readonly memoryPrng: Prng;
   /** The number of the newest incarnation of any node. */
   private incarnations = 0;
 
   /** Starts all nodes. */
   constructor(deps: GroupNodesDeps) {
     this.deps = deps;
-    this.roomPrng = new Prng(deps.roomSeed);
+    this.memoryPrng = new Prng(deps.memorySeed);
     this.all = Array.from({ length: deps.k + deps.m }, (_, i) => ({
       nodeId: `n${i + 1}` as NodeId,
       self: undefined,
@@ -113,7 +113,7 @@ export class GroupNodes {
 
   private newMemory(): NodeMemory {
     const memory = unlimitedMemory();
-    memory.hasSpace = () => !this.isRoomFitful || this.roomPrng.below(ROOM_ONE_IN) > 0;
+    memory.hasSpace = () => !this.isMemoryUnreliable || this.memoryPrng.below(LOW_MEMORY_ONE_IN) > 0;
     return memory;
   }
 }

@@ -9,7 +9,7 @@ import type { GroupLinks } from './group-links.js';
 import type { GroupNode, GroupNodes } from './group-nodes.js';
 import type { MapLeader } from './map-leader.js';
 
-export interface MishapsDeps {
+export interface FaultInjectorDeps {
   readonly k: number;
   readonly prng: Prng;
   readonly nodes: GroupNodes;
@@ -17,7 +17,7 @@ export interface MishapsDeps {
   readonly leader: MapLeader;
 }
 
-export class Mishaps {
+export class FaultInjector {
   readonly counts = {
     /** Nodes that crashed. */
     failovers: 0,
@@ -25,9 +25,9 @@ export class Mishaps {
     outings: 0,
     shardResets: 0,
   };
-  private readonly deps: MishapsDeps;
+  private readonly deps: FaultInjectorDeps;
 
-  constructor(deps: MishapsDeps) {
+  constructor(deps: FaultInjectorDeps) {
     this.deps = deps;
   }
 

@@ -8,7 +8,7 @@ import type { Primary } from '../../../src/replication/primary.js';
 /** Undefined stands for a missing key. */
 type Value = string | undefined;
 
-export interface WriteUnderWay {
+export interface WriteInFlight {
   readonly position: number;
   readonly index: number;
   readonly key: string;
@@ -21,11 +21,11 @@ export interface WriteUnderWay {
 export class PromisedValues {
   /** Writes that have been acknowledged. */
   acknowledged = 0;
-  private inProgress: WriteUnderWay[] = [];
+  private inProgress: WriteInFlight[] = [];
   /** The possible values, by position and key. */
   private readonly expected = new Map<number, Map<string, Set<Value>>>();
 
-  onWritten(write: WriteUnderWay): void {
+  onWritten(write: WriteInFlight): void {
     const { position, key, value } = write;
     this.inProgress.push(write);
     const keys = this.expected.get(position) ?? new Map<string, Set<Value>>();
@@ -36,7 +36,7 @@ export class PromisedValues {
 
   /** Acknowledges the writes of `by` up to the committed `index`. */
   onCommitted(position: number, index: number, by: Primary | undefined): void {
-    const isOver = (write: WriteUnderWay): boolean =>
+    const isOver = (write: WriteInFlight): boolean =>
       write.position === position && write.index <= index && write.by === by;
     const over = this.inProgress.filter(isOver);
     this.acknowledged += over.length;

@@ -190,8 +190,8 @@ describe('several nodes together', () => {
 
   test('use one clock', () => {
     const slow = { id: 0, atMs: 900, ms: 10, type: 'get', key: bytes('a'), code: 'OK', from: '' };
-    const told = byClock(5_000, node('n1', { nowMs: 1_000, samples: [sample(990)], slow: [slow] }));
-    expect([told.nowMs, told.samples[0]?.endMs, told.slow[0]?.atMs]).toEqual([5_000, 4_990, 4_900]);
+    const reported = byClock(5_000, node('n1', { nowMs: 1_000, samples: [sample(990)], slow: [slow] }));
+    expect([reported.nowMs, reported.samples[0]?.endMs, reported.slow[0]?.atMs]).toEqual([5_000, 4_990, 4_900]);
   });
 
   test('add up the requests for a key, and name a large value once', () => {

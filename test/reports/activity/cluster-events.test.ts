@@ -16,7 +16,7 @@ const viewOf = (names: readonly string[], changed: Partial<ClusterView> = {}): C
   }) as unknown as ClusterView;
 const ALL = ['n1', 'n2', 'n3'];
 
-const told = (events: ClusterEvents): readonly string[] => events.all.map(({ atMs, text }) => `${atMs} ${text}`);
+const reported = (events: ClusterEvents): readonly string[] => events.all.map(({ atMs, text }) => `${atMs} ${text}`);
 
 test('lists nodes that fail, return, join, are removed and lead, newest first', () => {
   const events = new ClusterEvents();
@@ -26,7 +26,7 @@ test('lists nodes that fail, return, join, are removed and lead, newest first', 
   events.onView(viewOf(ALL, { leader: 2, term: 2 }), 3);
   events.onView(viewOf([...ALL, 'n4'], { leader: 2, term: 2 }), 4);
   events.onView(viewOf(['n2', 'n3', 'n4'], { leader: 1, term: 3 }), 5);
-  expect(told(events)).toEqual([
+  expect(reported(events)).toEqual([
     '5 n1 was removed',
     '5 n2 was elected leader',
     '4 n4 has joined',
@@ -55,7 +55,7 @@ test('consecutive position moves are one event', () => {
     })),
   });
   for (const groups of [0, 1, 2, 3]) events.onMap(moved(groups), groups);
-  expect(told(events)).toEqual(['3 n4 took over shards of n3 (3 shard positions)']);
+  expect(reported(events)).toEqual(['3 n4 took over shards of n3 (3 shard positions)']);
 });
 
 test('an event that several nodes have seen is listed once, and again when it recurs', () => {

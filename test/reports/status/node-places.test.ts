@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { successorsOf, partOf } from '../../../src/reports/status/node-places.js';
-import { applyAll, life, newMap } from '../../cluster/some-maps.js';
+import { applyAll, incarnationOf, newMap } from '../../cluster/some-maps.js';
 import type { NodeReport } from '../../../src/reports/cluster-report.js';
 import { clusterOf, DOWN, eccOf, reportOf } from '../../cli/some-reports.js';
 
@@ -11,7 +11,7 @@ test('a node that is up leads its data positions and holds a position in every g
 });
 
 test('partitions with an acting primary are not its own, and a node that is down or unknown has nothing to hand over', () => {
-  const without = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: life(2) }]);
+  const without = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: incarnationOf(2) }]);
   expect(partOf(clusterOf(without), 'n2')).toEqual({ led: 1, held: 2 });
   expect(partOf(clusterOf(MAP, { 2: DOWN }), 'n2')).toEqual({ led: 0, held: 0 });
   expect(partOf(clusterOf(MAP), 'n9')).toEqual({ led: 0, held: 0 });
@@ -29,14 +29,14 @@ test('before positions are counted, the first node that is up and holds none get
 });
 
 test('afterwards, nodes with capacity get some, and the rest wait', () => {
-  const withRoom = (number: number, mostPlaces: number) =>
+  const withCapacity = (number: number, mostPlaces: number) =>
     reportOf(number, 'ecc', { ecc: eccOf(number, { mostPlaces }) });
   const heirs = (...others: NodeReport[]) => {
     const report = clusterOf(MAP);
     return successorsOf({ ...report, clusterVersion: 2, nodes: [...report.nodes, ...others] }, 'n2');
   };
-  expect(heirs(withRoom(4, 3), withRoom(5, 3))).toEqual({ nodes: ['n4', 'n5'], withoutRoom: 0 });
-  expect(heirs(withRoom(4, 1), withRoom(5, 0))).toEqual({ nodes: ['n4'], withoutRoom: 2 });
+  expect(heirs(withCapacity(4, 3), withCapacity(5, 3))).toEqual({ nodes: ['n4', 'n5'], withoutRoom: 0 });
+  expect(heirs(withCapacity(4, 1), withCapacity(5, 0))).toEqual({ nodes: ['n4'], withoutRoom: 2 });
   // It reports that its data does not fit.
   const paused = reportOf(4, 'ecc', { ecc: eccOf(4, { mostPlaces: 3, refillPauseMs: 900 }) });
   expect(heirs(paused)).toEqual({ nodes: [], withoutRoom: 3 });

@@ -55,7 +55,7 @@ describe('an overview', () => {
   });
 
   test('reports a node that was slower than the others for a minute, but not for a moment', () => {
-    const told = (...late: readonly (readonly number[])[]): readonly string[] =>
+    const reported = (...late: readonly (readonly number[])[]): readonly string[] =>
       overviewOf(
         clusterOf(MAP),
         late.map((delays, i) => ({ ...activityOf(`n${i + 1}`), samples: minute(delays) })),
@@ -65,11 +65,11 @@ describe('an overview', () => {
       Array.from({ length: 14 }, (_, i) =>
         sample(NOW_MS - (13 - i) * SPAN_MS, { lateMs: delays[i % delays.length] ?? 0 }),
       );
-    expect(told([10], [200, 300], [20])).toEqual([
+    expect(reported([10], [200, 300], [20])).toEqual([
       'hint: n2 has been slow for a minute: it had an event-loop lag of at least 200 ms throughout, the other nodes 20 ms.',
     ]);
-    expect(told([10], [200, 200, 200, 200, 200, 200, 10], [20])).toEqual([]);
-    expect(told([200], [200], [500])).toEqual([]);
+    expect(reported([10], [200, 200, 200, 200, 200, 200, 10], [20])).toEqual([]);
+    expect(reported([200], [200], [500])).toEqual([]);
     const answers = clusterOf(MAP, { 2: { leastAnswerMs: 5 }, 3: { answerMs: 400, leastAnswerMs: 300 } });
     const [finding] = overviewOf(answers, ALL, NOW_MS).findings;
     expect(finding?.text).toContain('n3 has been slow for a minute: it had a peer round-trip time of at least 300 ms');

@@ -13,8 +13,8 @@ test.each([
   ['start a cluster with `dcache cluster start`', 'start a cluster with `/opt/dcache cluster start`'],
   ['dcache node start --id n1 --max-memory 1gb', 'dcache node start --id n1 --max-memory 1gb'],
   ['the dcache cluster is up', 'the dcache cluster is up'],
-])('%s', (told, whole) => {
-  expect(typedBy(WAY, told)).toBe(whole);
+])('%s', (reported, whole) => {
+  expect(typedBy(WAY, reported)).toBe(whole);
 });
 
 test('a cluster is named only if commands would not find it by default', () => {

@@ -12,7 +12,7 @@ const KEY = Buffer.from('jobs');
 let scheduler: VirtualScheduler;
 let a: FakeNode, b: FakeNode, c: FakeNode;
 let elements: number;
-let looks: number;
+let checks: number;
 let served: string[];
 
 class FakeNode {
@@ -39,7 +39,7 @@ class FakeNode {
   /** @param instead Runs instead of popping an available element. */
   async wait(name: string, instead?: () => Promise<Finding<string>> | undefined): Promise<Wait<string>> {
     const take = async (): Promise<Finding<string>> => {
-      looks++;
+      checks++;
       if (elements === 0) return 'nothing';
       const other = await instead?.();
       if (other === undefined) elements--;
@@ -61,7 +61,7 @@ class FakeNode {
 beforeEach(() => {
   scheduler = new VirtualScheduler();
   [a, b, c] = [new FakeNode(), new FakeNode(), new FakeNode()];
-  [elements, looks, served] = [0, 0, []];
+  [elements, checks, served] = [0, 0, []];
 });
 
 test('the longest-waiting client is served at once, on any node, and the queue is removed', async () => {
@@ -75,11 +75,11 @@ test('the longest-waiting client is served at once, on any node, and the queue i
 
 test('no client polls while nothing changes, and one retries after a change that yields nothing', async () => {
   for (const node of [a, b, c]) await node.wait('');
-  looks = 0;
+  checks = 0;
   await scheduler.advance(600_000);
-  expect(looks).toBe(0);
+  expect(checks).toBe(0);
   await a.push(0);
-  expect(looks).toBe(1);
+  expect(checks).toBe(1);
 });
 
 test('an element that arrives before the client is queued is found', async () => {

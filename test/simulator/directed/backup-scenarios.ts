@@ -23,7 +23,7 @@ async function backUp(sim: Director, before?: (request: CaptureRequest) => Promi
       Promise.resolve({
         clusterId: sim.plane(sim.primary(A)).clusterId,
         partitionCount: sim.ecc.map.groups.length * ECC.code.k,
-        addresses: sim.world.nodes.filter(({ life }) => life !== undefined).map(({ host }) => host),
+        addresses: sim.world.nodes.filter(({ proc }) => proc !== undefined).map(({ host }) => host),
         groupsWithLoss: [],
       }),
     connect: (host) => ({

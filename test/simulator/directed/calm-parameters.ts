@@ -50,7 +50,7 @@ export const CALM_RAFT: Parameters = {
     driftPercent: 0,
     maxClockJumpMs: 0,
   },
-  strikes: [],
+  schedule: [],
   maxHopMs: 0.02,
   ecc: undefined,
 };

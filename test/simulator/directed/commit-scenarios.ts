@@ -36,7 +36,7 @@ async function loseEntry(sim: Director, key: string): Promise<void> {
   await sim.failOver(key);
 }
 
-/** B is read after a fault that strikes while an acknowledged transaction is still an intent there. */
+/** B is read after a fault that occurs while an acknowledged transaction is still an intent there. */
 async function readIntentAfter(sim: Director, fault: () => Promise<unknown>): Promise<void> {
   const outcome = holdOutcome(sim);
   await sim.write(A, B);
@@ -88,8 +88,8 @@ export const COMMIT_SCENARIOS: Record<string, Scenario> = {
 
   'home fails over after the decision': async (sim) => {
     await readIntentAfter(sim, () => sim.failOver(A));
-    const { life } = sim.plane(sim.primary(A));
-    await sim.until('I45: the commit record is dropped', () => life.state(0, 0)?.notes.all.size === 0);
+    const { proc } = sim.plane(sim.primary(A));
+    await sim.until('I45: the commit record is dropped', () => proc.state(0, 0)?.notes.all.size === 0);
   },
 
   'a query overtakes the decision': async (sim) => {

@@ -17,9 +17,9 @@ import { asStaged } from '../as-staged.js';
 import { trueWallMs } from '../clock.js';
 import { EccMode } from '../ecc/ecc-mode.js';
 import type { EccSimPlane } from '../ecc/ecc-plane.js';
-import type { Life } from '../life.js';
+import type { SimProcess } from '../life.js';
 import type { SimNode } from '../node.js';
-import { askLife } from '../queues/queue-node.js';
+import { askProcess } from '../queues/queue-node.js';
 import { type RunOptions, type RunReport, runWith } from '../run.js';
 import type { Parameters } from '../scenario/parameters.js';
 import { commandsRequest, repliesIn } from '../transaction-clients.js';
@@ -63,9 +63,9 @@ function keyAt(position: number): string {
 export const FILLER = 'x'.repeat(800);
 export const fillerKeys = (key: string): string[] => Array.from({ length: 12 }, (_, i) => `${key}filler${i}`);
 
-export function incarnationByNode({ life, host }: SimNode): Life {
-  assert(life !== undefined, `${host} runs`);
-  return life;
+export function incarnationByNode({ proc, host }: SimNode): SimProcess {
+  assert(proc !== undefined, `${host} runs`);
+  return proc;
 }
 
 export function setOf(key: string, value: string): Extract<KvRequest, { readonly type: 'set' }> {
@@ -180,7 +180,7 @@ export class Director {
   // ------------------------------------------------------------------ clients
 
   ask(node: SimNode, request: KvRequest): Promise<KvReply | DcacheError> {
-    return askLife(incarnationByNode(node), request);
+    return askProcess(incarnationByNode(node), request);
   }
 
   /**

@@ -8,14 +8,14 @@ export const LEASE_SCENARIOS: Record<string, Scenario> = {
   'a grant arrives late': async (sim) => {
     const { network } = sim.world;
     const { leader, follower } = sim;
-    const { life } = sim.plane(follower);
+    const { proc } = sim.plane(follower);
     network.stall(leader.host, follower.host);
     await sim.pass(heartbeatMs);
     network.cut(follower.host, leader.host);
     await sim.pass(leaseMs / 2);
     network.release(leader.host, follower.host);
     await sim.pass(leaseMs / 2);
-    sim.expect('I4: a lease counts from its heartbeat', life.leaseHeldFor(0), false);
+    sim.expect('I4: a lease counts from its heartbeat', proc.leaseHeldFor(0), false);
   },
 
   'the leader gets heartbeats but reaches no quorum': [
@@ -25,7 +25,7 @@ export const LEASE_SCENARIOS: Record<string, Scenario> = {
       const { leader, world } = sim;
       for (const { host } of world.nodes) world.network.cutAlone(leader.host, host);
       await sim.pass(minElectionTimeoutMs + leaseMs + heartbeatMs);
-      sim.expect('I4: no lease is granted without a quorum', sim.plane(leader).life.leaseHeldFor(0), false);
+      sim.expect('I4: no lease is granted without a quorum', sim.plane(leader).proc.leaseHeldFor(0), false);
     },
   ],
 

@@ -48,7 +48,7 @@ function partition(linksOf: (followers: readonly SimNode[]) => readonly Link[], 
     sim.expect('I66: nothing changes while the links stay broken', epochs(sim.ecc.map), epochs(map));
     sim.expect('I66: the notice stays', nodes.filter(isNotified).length, victims);
 
-    for (const [from, to] of links) network.mend(from?.host ?? '', to?.host ?? '');
+    for (const [from, to] of links) network.restore(from?.host ?? '', to?.host ?? '');
     await sim.untilHealthy();
     await sim.until('I66: the notice ends with the partition', () => !nodes.some(isNotified));
   };

@@ -142,7 +142,7 @@ export const LOCK_SCENARIOS: Record<string, Scenario> = {
       kind: 'list',
       sinceMs: 0,
       take: async () => {
-        const result = await node.life.execute(pop, 100, false).catch(() => undefined);
+        const result = await node.proc.execute(pop, 100, false).catch(() => undefined);
         hasFailed ||= result === undefined;
         return result === undefined ? 'unsure' : { result };
       },

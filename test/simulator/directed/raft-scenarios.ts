@@ -2,7 +2,7 @@
 import { assert } from '../../../src/base/assert.js';
 import { fromLatin1 } from '../../../src/base/bytes.js';
 import { asDcacheError, DcacheError } from '../../../src/base/errors.js';
-import { bondTo } from '../../../src/grpc/cluster-bond.js';
+import { pinTo } from '../../../src/grpc/cluster-bond.js';
 import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
 import { asLongProgram } from '../../../src/store/scripts.js';
 import type { SimNode } from '../node.js';
@@ -31,7 +31,7 @@ async function sendForeignWrite(sim: Director, { clientAddress }: SimNode): Prom
     sim.world,
     client,
     sim.world.prng,
-    bondTo(() => 'another cluster'),
+    pinTo(() => 'another cluster'),
   );
   // A starting node queues requests only for a moment, between finding its peers and learning its cluster.
   for (let i = 0; i < 50; i++) {

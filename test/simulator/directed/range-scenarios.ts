@@ -14,7 +14,7 @@ const SEALED = fillerKeys(A).slice(0, 8);
 const valueOf = (key: string, round = 0): string => `${key}/${round} `.repeat(100).slice(0, 800);
 
 function replicaAt(sim: Director, node: SimNode): GroupReplica {
-  const replica = sim.plane(node).life.replicas.get(0);
+  const replica = sim.plane(node).proc.replicas.get(0);
   assert(replica !== undefined, 'every node holds a position of group 0');
   return replica;
 }

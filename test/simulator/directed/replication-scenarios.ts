@@ -78,7 +78,7 @@ export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
     const plane = sim.plane(sim.primary(A));
     await sim.fill(A);
     sim.world.faults.add('bit flipped in a segment');
-    sim.expect('a bit flips', sim.ecc.segmentFlips.flipSome(plane.life, sim.world.prng) !== undefined);
+    sim.expect('a bit flips', sim.ecc.segmentFlips.flipSome(plane.proc, sim.world.prng) !== undefined);
     for (const key of fillerKeys(A))
       sim.expect('a read returns what was written', await sim.exec(`get ${key}`), [FILLER]);
     plane.scrub();
@@ -162,7 +162,7 @@ export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
       const planes = sim.world.nodes.map((node) => sim.plane(node));
       for (const { disk } of planes) disk.hungImages.add(0);
       await sim.until('the members resume', () =>
-        planes.every(({ life }) => life.group(0)?.inSync.some((member) => sameMember(member, life.self))),
+        planes.every(({ proc }) => proc.group(0)?.inSync.some((member) => sameMember(member, proc.self))),
       );
       await sim.pass(200);
       sim.ecc.powerCuts.cutPowerOf(sim.world.nodes);

@@ -190,7 +190,7 @@ export const RETAINED_SCENARIOS: Record<string, Scenario> = {
       for (const key of [`${A}a`, `${A}b`]) await sim.fill(key);
       await set(sim, A, 'new');
       resume();
-      const replica = sim.plane(holder(sim, 0)).life.replicas.get(0);
+      const replica = sim.plane(holder(sim, 0)).proc.replicas.get(0);
       await sim.until('the stream begins', () => replica?.isInSync === false && replica.state(0) !== undefined);
       await sim.pass();
       for (const position of [P, Q]) restartEmpty(sim, position);

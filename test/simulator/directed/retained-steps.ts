@@ -63,8 +63,8 @@ export async function expectValues(
 /** Pauses the holders until they are removed, and returns the function that resumes them. */
 export async function pauseOut(sim: Director, ...positions: readonly number[]): Promise<() => void> {
   const nodes = positions.map((position) => holder(sim, position));
-  for (const life of nodes.map(incarnationByNode))
-    for (const thread of [life.controlThread, life.dataThread]) thread.pause();
+  for (const proc of nodes.map(incarnationByNode))
+    for (const thread of [proc.controlThread, proc.dataThread]) thread.pause();
   const isOut = ({ host }: SimNode): boolean =>
     sim.ecc.map.groups.every((group) => inSyncMember(group, host) === undefined);
   await sim.until('paused nodes are removed', () => nodes.every(isOut));

@@ -69,7 +69,7 @@ async function expectWrites(sim: Director, name: string, count: number): Promise
 
 function isWithin(sim: Director, maxBytes: number): boolean {
   if (sim.world.parameters.mode === 'raft') return true;
-  return sim.world.nodes.every((node) => sim.plane(node).life.memory?.limitBytes === maxBytes);
+  return sim.world.nodes.every((node) => sim.plane(node).proc.memory?.limitBytes === maxBytes);
 }
 
 function lowerWithEviction(maxBytes: number, dataBytes: number): (sim: Director) => Promise<void> {

@@ -16,7 +16,7 @@ import { A, B, C, type Director, inBothModes, incarnationByNode, programOf, type
 
 /** It is shorter than any round trip, so that no entry goes unnoticed. */
 const TICK_MS = 0.1;
-/** Disk faults take long to simulate, so they strike only once in this many entries. */
+/** Disk faults take long to simulate, so they occur only once in this many entries. */
 const DISK_STRIDE = 9;
 const MIN_MEMORY_BYTES = minMemoryLimitBytes({ ...ECC.code, layout: ECC.layout });
 const SNAPSHOTTING_RAFT: Parameters = { ...CALM_RAFT, snapshots: { minLogBytes: 500, keptEntries: 0 } };
@@ -83,7 +83,7 @@ function logOf(sim: Director, key: string): { readonly index: number; readonly h
     const { appliedIndex, store } = storeOf(sim.leader);
     return { index: appliedIndex, hasBatch: !store.batches.isEmpty };
   }
-  const state = sim.plane(sim.primary(key)).life.state(0, [A, B, C].indexOf(key));
+  const state = sim.plane(sim.primary(key)).proc.state(0, [A, B, C].indexOf(key));
   return { index: state?.log.lastIndex ?? 0, hasBatch: (state?.notes.batchBytes ?? 0) > 0 };
 }
 
@@ -91,12 +91,12 @@ async function untilStaged(sim: Director, key: string): Promise<void> {
   await sim.until('a piece is staged', () => logOf(sim, key).hasBatch, TICK_MS);
 }
 
-/** Runs batches, and strikes after the first entry in the victim's log, then after the second, and so on. */
-async function strikeAtEveryEntry(
+/** Runs batches, and injects a fault after the first entry in the victim's log, then after the second, and so on. */
+async function injectAtEveryEntry(
   sim: Director,
   keys: readonly string[],
   victim: string,
-  strike: () => Promise<unknown>,
+  inject: () => Promise<unknown>,
   stride = 1,
 ): Promise<void> {
   await sim.exec(...keys.flatMap((key) => [...advance(key, 1), `expire ${key}hash1 9000`]));
@@ -111,7 +111,7 @@ async function strikeAtEveryEntry(
     const isOver = (): boolean => state.isAcknowledged && !logOf(sim, victim).hasBatch;
     await sim.until('a batch advances', () => logOf(sim, victim).index >= index + entries || isOver(), TICK_MS);
     if (isOver()) break;
-    await strike();
+    await inject();
     await batch;
     const next = await generationOf(sim, keys);
     sim.expect(
@@ -120,7 +120,7 @@ async function strikeAtEveryEntry(
     );
     outcomes.add(next - generation);
     generation = next;
-    for (const node of sim.world.nodes) if (node.life === undefined) node.start();
+    for (const node of sim.world.nodes) if (node.proc === undefined) node.start();
     await sim.untilHealthy();
     await sim.pass(500);
   }
@@ -162,34 +162,34 @@ function askPatiently(node: SimNode, request: KvRequest, timeoutMs: number): Pro
 }
 
 export const STAGED_SCENARIOS: Record<string, Scenario> = {
-  'the primary crashes at every entry of a batch': (sim) => strikeAtEveryEntry(sim, [A], A, () => sim.failOver(A)),
-  'home crashes at every entry of a batch': (sim) => strikeAtEveryEntry(sim, [A, B], A, () => sim.failOver(A)),
-  'a participant crashes at every entry of a batch': (sim) => strikeAtEveryEntry(sim, [A, B], B, () => sim.failOver(B)),
+  'the primary crashes at every entry of a batch': (sim) => injectAtEveryEntry(sim, [A], A, () => sim.failOver(A)),
+  'home crashes at every entry of a batch': (sim) => injectAtEveryEntry(sim, [A, B], A, () => sim.failOver(A)),
+  'a participant crashes at every entry of a batch': (sim) => injectAtEveryEntry(sim, [A, B], B, () => sim.failOver(B)),
   'the power fails at every entry of a batch': [
     withJournals('always'),
-    (sim) => strikeAtEveryEntry(sim, [A, B], B, () => restartAll(sim)),
+    (sim) => injectAtEveryEntry(sim, [A, B], B, () => restartAll(sim)),
   ],
   'a disk fills up during a batch': [
     withJournals('always'),
     (sim) =>
-      strikeAtEveryEntry(sim, [A, B], B, () => failDisk(sim, sim.plane(sim.primary(B)).disk, 'isFull'), DISK_STRIDE),
+      injectAtEveryEntry(sim, [A, B], B, () => failDisk(sim, sim.plane(sim.primary(B)).disk, 'isFull'), DISK_STRIDE),
   ],
   'a disk hangs during a batch': [
     withJournals('always'),
     (sim) =>
-      strikeAtEveryEntry(sim, [A, B], B, () => failDisk(sim, sim.plane(sim.primary(B)).disk, 'isHung'), DISK_STRIDE),
+      injectAtEveryEntry(sim, [A, B], B, () => failDisk(sim, sim.plane(sim.primary(B)).disk, 'isHung'), DISK_STRIDE),
   ],
   "the leader's disk hangs during a batch": [
     CALM_RAFT,
-    (sim) => strikeAtEveryEntry(sim, [A], A, () => failDisk(sim, sim.leader.disk, 'isHung'), DISK_STRIDE),
+    (sim) => injectAtEveryEntry(sim, [A], A, () => failDisk(sim, sim.leader.disk, 'isHung'), DISK_STRIDE),
   ],
   'the leader crashes at every entry of a batch': [
     CALM_RAFT,
-    (sim) => strikeAtEveryEntry(sim, [A], A, () => sim.failOver(A)),
+    (sim) => injectAtEveryEntry(sim, [A], A, () => sim.failOver(A)),
   ],
   'all nodes restart from snapshots at every entry of a batch': [
     SNAPSHOTTING_RAFT,
-    (sim) => strikeAtEveryEntry(sim, [A], A, () => restartAll(sim)),
+    (sim) => injectAtEveryEntry(sim, [A], A, () => restartAll(sim)),
   ],
 
   'a committed batch passes to a learner, and then through images': async (sim) => {

@@ -15,7 +15,7 @@ function cluster(nodes: number, changes: Partial<EccParameters>): Parameters {
 }
 
 function voters({ world }: Director): readonly string[] {
-  const view = world.leader()?.life?.view;
+  const view = world.leader()?.proc?.view;
   return view?.members.filter(({ raftId }) => view.voters.includes(raftId)).map(({ nodeId }) => nodeId) ?? [];
 }
 

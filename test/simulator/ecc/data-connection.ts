@@ -15,7 +15,7 @@ const PULSE_MS = 100;
 /** A process that has not run for this long is considered dead. */
 const SILENCE_MS = 3_000;
 /** The timeout from connecting until the reply to the handshake. */
-const GREETING_MS = 2_000;
+const HANDSHAKE_MS = 2_000;
 
 /** The events of the connecting end, which run on its thread. */
 export interface ConnectionEvents {
@@ -46,7 +46,7 @@ export class DataConnection {
   private broken = false;
   /** The frames that were sent and not yet received. */
   private unreadBytes = 0;
-  private readonly underWay: (() => void)[] = [];
+  private readonly inFlight: (() => void)[] = [];
   private lastArrivalMs = 0;
   private pumpScheduled = false;
   /** The number of frames that only the network holds back. */
@@ -66,7 +66,7 @@ export class DataConnection {
     this.breakMs = net.prng.between(minBreakMs, maxBreakMs);
     this.forget.push(from.thread.whenEnded(() => this.onSenderEnded()));
     this.push(() => this.onArrived());
-    net.time.after(GREETING_MS, () => {
+    net.time.after(HANDSHAKE_MS, () => {
       if (!this.established) this.break();
     });
     this.pulse();
@@ -94,9 +94,9 @@ export class DataConnection {
   break(): void {
     if (this.broken) return;
     this.broken = true;
-    this.underWay.length = 0;
+    this.inFlight.length = 0;
     for (const forget of this.forget) forget();
-    this.tellReceiver();
+    this.notifyReceiver();
     this.net.time.after(this.net.noticeMs(), () => this.from.thread.post(() => this.events.onBroken()));
   }
 
@@ -114,15 +114,15 @@ export class DataConnection {
       if (refuseHandshake(to.linkSelf, this.greeting) !== undefined) return this.break();
       this.net.onAgreed(to, this.from);
       this.greeted = true;
-      to.onGreeting(this, this.from.self);
-      this.answerGreeting(to);
+      to.onHandshake(this, this.from.self);
+      this.answerHandshake(to);
     });
   }
 
-  private answerGreeting(to: SimDataLinks): void {
+  private answerHandshake(to: SimDataLinks): void {
     if (this.broken) return;
     if (!this.net.passes(this.toHost, this.from.host)) {
-      this.net.time.after(RETRY_MS, () => this.answerGreeting(to));
+      this.net.time.after(RETRY_MS, () => this.answerHandshake(to));
       return;
     }
     this.net.time.after(this.net.delayMs(), () => {
@@ -139,7 +139,7 @@ export class DataConnection {
     else this.push(() => this.break());
   }
 
-  private tellReceiver(): void {
+  private notifyReceiver(): void {
     const { to } = this;
     if (to === undefined || !to.thread.alive) return;
     this.net.time.after(this.net.noticeMs(), () =>
@@ -151,7 +151,7 @@ export class DataConnection {
 
   private push(arrive: () => void): void {
     const { net, from } = this;
-    this.underWay.push(arrive);
+    this.inFlight.push(arrive);
     this.lastArrivalMs = Math.max(this.lastArrivalMs, from.thread.effectMs + net.delayMs());
     net.time.at(this.lastArrivalMs, () => this.pump(1));
   }
@@ -164,7 +164,7 @@ export class DataConnection {
       this.pumpLater();
       return;
     }
-    for (let i = 0; i < count; i++) this.underWay.shift()?.();
+    for (let i = 0; i < count; i++) this.inFlight.shift()?.();
   }
 
   private pumpLater(): void {

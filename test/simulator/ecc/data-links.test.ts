@@ -35,12 +35,12 @@ function twoNodes() {
   });
   const node = (host: NodeId, incarnation: number) => {
     const thread = new SimThread(time, { clockRate: 1, onDefect: (error) => failures.push(String(error)) });
-    const told: string[] = [];
+    const reported: string[] = [];
     const stripes: number[] = [];
-    const tell =
+    const record =
       (what: string) =>
-      ({ nodeId, incarnation: life }: GroupMember): void =>
-        void told.push(`${what} ${nodeId}/${life}`);
+      ({ nodeId, incarnation: generation }: GroupMember): void =>
+        void reported.push(`${what} ${nodeId}/${generation}`);
     const links = new SimDataLinks({
       net,
       host,
@@ -55,13 +55,13 @@ function twoNodes() {
         onMessages: (_from, messages) => {
           for (const message of messages) if (message.type === 'shard-request') stripes.push(message.stripe);
         },
-        onConnected: tell('connected'),
-        onDisconnected: tell('disconnected'),
-        onIncoming: tell('incoming'),
+        onConnected: record('connected'),
+        onDisconnected: record('disconnected'),
+        onIncoming: record('incoming'),
       },
       onDelivery: () => undefined,
     });
-    return { thread, links, told, stripes };
+    return { thread, links, reported, stripes };
   };
   const runFor = async (ms: number): Promise<void> => {
     const endMs = time.nowMs + ms;
@@ -86,8 +86,8 @@ describe('a simulated data link', () => {
   test('has a handshake: both ends learn the incarnation of their peer', async () => {
     const { a, b, runFor } = twoNodes();
     await runFor(100);
-    expect(a.told).toEqual(['connected n2/22']);
-    expect(b.told).toEqual(['incoming n1/11']);
+    expect(a.reported).toEqual(['connected n2/22']);
+    expect(b.reported).toEqual(['incoming n1/11']);
     expect(a.links.connectedTo(B)).toBe(22);
   });
 
@@ -110,10 +110,10 @@ describe('a simulated data link', () => {
     await runFor(200);
     expect(b.stripes).toEqual([]);
     expect(a.links.backlogBytes(B)).toBe(0); // the socket has accepted these few bytes
-    net.mend(A, B);
+    net.restore(A, B);
     await runFor(100);
     expect(b.stripes).toEqual([7]);
-    expect(a.told).toEqual(['connected n2/22']);
+    expect(a.reported).toEqual(['connected n2/22']);
   });
 
   test('breaks during a long partition: both ends notice, messages in flight are lost, and it reconnects', async () => {
@@ -123,11 +123,11 @@ describe('a simulated data link', () => {
     net.cut(A, B);
     a.links.send(B, request(7));
     await runFor(2_000);
-    expect(a.told).toEqual(['connected n2/22', 'disconnected n2/22']);
-    expect(b.told).toEqual(['incoming n1/11', 'incoming n1/11']);
+    expect(a.reported).toEqual(['connected n2/22', 'disconnected n2/22']);
+    expect(b.reported).toEqual(['incoming n1/11', 'incoming n1/11']);
     net.heal();
     await runFor(4_000);
-    expect(a.told.at(-1)).toBe('connected n2/22');
+    expect(a.reported.at(-1)).toBe('connected n2/22');
     expect(b.stripes).toEqual([]);
   });
 
@@ -150,7 +150,7 @@ describe('a simulated data link', () => {
     await runFor(100);
     b.thread.end();
     await runFor(1_000);
-    expect(a.told).toEqual(['connected n2/22', 'disconnected n2/22']);
+    expect(a.reported).toEqual(['connected n2/22', 'disconnected n2/22']);
     expect(a.links.connectedTo(B)).toBeUndefined();
     expect(failures).toEqual([]);
   });

@@ -148,15 +148,15 @@ export class SimDataLinks implements DataLinks {
 
   /** Breaks one outbound connection and returns its peer, or undefined if none is open. */
   resetOne(prng: Prng): string | undefined {
-    const standing = [...this.links.values()].filter(({ remote }) => remote !== undefined);
-    if (standing.length === 0) return undefined;
-    const { connection, peer } = prng.pick(standing);
+    const established = [...this.links.values()].filter(({ remote }) => remote !== undefined);
+    if (established.length === 0) return undefined;
+    const { connection, peer } = prng.pick(established);
     connection?.break();
     return peer.nodeId;
   }
 
   /** Handles a handshake at the accepting end. */
-  onGreeting(connection: DataConnection, from: GroupMember): void {
+  onHandshake(connection: DataConnection, from: GroupMember): void {
     if (this.closed) return;
     const before = this.incoming.get(from.nodeId);
     this.incoming.set(from.nodeId, { connection, from });

@@ -62,7 +62,7 @@ export class DataNet {
     this.cuts.set(direction, (this.cuts.get(direction) ?? 0) + 1);
   }
 
-  mend(from: string, to: string): void {
+  restore(from: string, to: string): void {
     const direction = `${from}>${to}`;
     const cuts = this.cuts.get(direction) ?? 0;
     if (cuts > 1) this.cuts.set(direction, cuts - 1);

@@ -19,7 +19,7 @@ import type { World } from '../world.js';
 import { survivorsOf, type EccCluster } from './ecc-cluster.js';
 import type { MapChange } from './invariants/map-checker.js';
 
-const LOOK_EVERY_MS = 250;
+const POLL_INTERVAL_MS = 250;
 
 export class DeclaredLosses {
   private readonly world: World;
@@ -63,7 +63,7 @@ export class DeclaredLosses {
   /** Acts as an operator who declares every loss from now on. It never rejects. */
   async acceptAll(): Promise<void> {
     for (;;) {
-      await pause(this.world, LOOK_EVERY_MS);
+      await pause(this.world, POLL_INTERVAL_MS);
       try {
         await atLeader(this.world, (control) =>
           control.acceptLosses(control.previewLosses().map(({ group, epoch }) => ({ group, epoch }))),

@@ -9,11 +9,11 @@ import {
   type Group,
   type GroupMember,
 } from '../../../src/cluster/map/cluster-map.js';
-import type { EccLife } from './ecc-life.js';
+import type { EccProcess } from './ecc-life.js';
 
 export interface EccCluster {
   /** The running incarnations. */
-  readonly incarnations: readonly EccLife[];
+  readonly incarnations: readonly EccProcess[];
   readonly nowMs: number;
   /** The newest map that is committed anywhere. */
   readonly map: ClusterMap;
@@ -24,7 +24,7 @@ export interface EccCluster {
   fail(invariant: string, details: string): void;
 }
 
-export function incarnationByNode({ incarnations }: EccCluster, member: GroupMember): EccLife | undefined {
+export function incarnationByNode({ incarnations }: EccCluster, member: GroupMember): EccProcess | undefined {
   return incarnations.find(({ self }) => sameMember(self, member));
 }
 

@@ -10,7 +10,7 @@ import type { GroupReplica } from '../../../src/replication/group-replica.js';
 import type { PartitionState } from '../../../src/replication/partition-state.js';
 import type { SimThread } from '../thread.js';
 
-export interface EccLifeDeps {
+export interface EccProcessDeps {
   readonly host: string;
   readonly self: GroupMember;
   readonly thread: SimThread;
@@ -21,7 +21,7 @@ export interface EccLifeDeps {
   readonly readGrant: LeaseReaderDeps['readGrant'];
 }
 
-export class EccLife {
+export class EccProcess {
   readonly host: string;
   readonly self: GroupMember;
   readonly thread: SimThread;
@@ -34,12 +34,12 @@ export class EccLife {
   map: ClusterMap = EMPTY_MAP;
   /** A separate reader, so that checking the lease does not change the main thread's view of it. */
   private readonly lease: LeaseReader;
-  private turnsSeen = 0;
+  private iterationsSeen = 0;
   private readonly newestMap: () => ClusterMap;
   /** The last result of `states` by group and position, cached because checkers call it after every iteration. */
   private readonly seen: (PartitionSeen | undefined)[] = [];
 
-  constructor({ host, self, thread, restoredImages, newestMap, readGrant }: EccLifeDeps) {
+  constructor({ host, self, thread, restoredImages, newestMap, readGrant }: EccProcessDeps) {
     this.newestMap = newestMap;
     this.restoredImages = restoredImages;
     this.host = host;
@@ -60,9 +60,9 @@ export class EccLife {
 
   /** Returns whether the main thread has done anything since the last call. */
   takeTurns(): boolean {
-    const { turns } = this.thread;
-    const hasRun = turns !== this.turnsSeen;
-    this.turnsSeen = turns;
+    const { iterations } = this.thread;
+    const hasRun = iterations !== this.iterationsSeen;
+    this.iterationsSeen = iterations;
     return hasRun;
   }
 

@@ -13,9 +13,9 @@ import {
   ZONE_CRASHED,
   type FaultKind,
 } from '../fault-counts.js';
-import { MISHAPS, pause, type Mishap, type MishapContext } from '../mishap-kinds.js';
+import { FAULTS, pause, type Fault, type FaultContext } from '../mishap-kinds.js';
 import type { SimNode } from '../node.js';
-import type { EccLife } from './ecc-life.js';
+import type { EccProcess } from './ecc-life.js';
 import type { EccMode } from './ecc-mode.js';
 import { zoneOfHost } from './sim-zones.js';
 
@@ -28,31 +28,33 @@ const STOP_AGAIN_MS = 50;
 /** The approximate time until new incarnations resume. */
 const STOPPED_AGAIN_WITHIN_MS = 1_500;
 
-export function eccMishaps(mode: EccMode): readonly Mishap[] {
-  const known = MISHAPS.filter(({ fault }) => mode.faults.includes(fault)).map((mishap) => withinPromise(mode, mishap));
+export function eccFaults(mode: EccMode): readonly Fault[] {
+  const known = FAULTS.filter(({ fault }) => mode.faults.includes(fault)).map((faultKind) =>
+    withinPromise(mode, faultKind),
+  );
   return [
     ...known,
-    ...dataLinkMishaps(mode),
+    ...dataLinkFaults(mode),
     ...flippedBits(mode),
     ...severalAtOnce(mode),
     allStopped(mode),
-    ...mode.powerCuts.mishaps,
+    ...mode.powerCuts.faultKinds,
     beyondPromise(mode),
   ];
 }
 
-function withinPromise({ oracle }: EccMode, mishap: Mishap): Mishap {
-  const { fault, counted } = mishap;
-  if (HARMLESS.includes(fault)) return mishap;
+function withinPromise({ oracle }: EccMode, faultKind: Fault): Fault {
+  const { fault, counted } = faultKind;
+  if (HARMLESS.includes(fault)) return faultKind;
   if (LOSING.includes(fault)) {
-    return { ...mishap, strike: (context, victim) => oracle.mayLose([victim]) && mishap.strike(context, victim) };
+    return { ...faultKind, inject: (context, victim) => oracle.mayLose([victim]) && faultKind.inject(context, victim) };
   }
   if (DOOMING.includes(fault)) {
     return {
       fault,
       counted,
-      strike: (context, victim) => {
-        if (!oracle.mayLose([victim]) || !mishap.strike(context, victim)) return false;
+      inject: (context, victim) => {
+        if (!oracle.mayLose([victim]) || !faultKind.inject(context, victim)) return false;
         oracle.doom(victim);
         return true;
       },
@@ -61,19 +63,19 @@ function withinPromise({ oracle }: EccMode, mishap: Mishap): Mishap {
   return {
     fault,
     counted,
-    strike: (context, victim) =>
+    inject: (context, victim) =>
       disturb(oracle, context, WIDE.includes(fault) ? context.world.nodes : [victim], (lasting) =>
-        mishap.strike(lasting, victim),
+        faultKind.inject(lasting, victim),
       ),
   };
 }
 
-function dataLinkMishaps(mode: EccMode): readonly Mishap[] {
+function dataLinkFaults(mode: EccMode): readonly Fault[] {
   const { net, oracle } = mode;
-  const cutForAWhile = (context: MishapContext, directions: readonly (readonly [string, string])[]): boolean => {
+  const cutForAWhile = (context: FaultContext, directions: readonly (readonly [string, string])[]): boolean => {
     for (const [from, to] of directions) net.cut(from, to);
     context.endLater(() => {
-      for (const [from, to] of directions) net.mend(from, to);
+      for (const [from, to] of directions) net.restore(from, to);
     });
     return directions.length > 0;
   };
@@ -81,7 +83,7 @@ function dataLinkMishaps(mode: EccMode): readonly Mishap[] {
     {
       fault: 'control links cut',
       counted: 'here',
-      strike: (context, victim) => {
+      inject: (context, victim) => {
         const { network, nodes } = context.world;
         const others = nodes.filter((node) => node !== victim);
         return disturb(oracle, context, [victim], (lasting) => {
@@ -91,8 +93,8 @@ function dataLinkMishaps(mode: EccMode): readonly Mishap[] {
           }
           lasting.endLater(() => {
             for (const { host } of others) {
-              network.mendAlone(victim.host, host);
-              network.mendAlone(host, victim.host);
+              network.restoreAlone(victim.host, host);
+              network.restoreAlone(host, victim.host);
             }
           });
           return others.length > 0;
@@ -102,7 +104,7 @@ function dataLinkMishaps(mode: EccMode): readonly Mishap[] {
     {
       fault: 'data link cut',
       counted: 'here',
-      strike: (context, victim) => {
+      inject: (context, victim) => {
         const other = context.prng.pick(context.world.nodes);
         if (other === victim) return false;
         const both = [
@@ -116,7 +118,7 @@ function dataLinkMishaps(mode: EccMode): readonly Mishap[] {
     {
       fault: 'data links stalled',
       counted: 'here',
-      strike: (context, victim) => {
+      inject: (context, victim) => {
         const others = context.world.nodes.filter((node) => node !== victim);
         const directions = others.flatMap(({ host }) => [[victim.host, host] as const, [host, victim.host] as const]);
         return disturb(oracle, context, [victim], (lasting) => cutForAWhile(lasting, directions));
@@ -125,7 +127,7 @@ function dataLinkMishaps(mode: EccMode): readonly Mishap[] {
     {
       fault: 'data link reset',
       counted: 'here',
-      strike: (context, victim) =>
+      inject: (context, victim) =>
         disturb(oracle, context, context.world.nodes, () => {
           return mode.plane(victim.host)?.links.resetOne(context.prng) !== undefined;
         }),
@@ -133,15 +135,15 @@ function dataLinkMishaps(mode: EccMode): readonly Mishap[] {
   ];
 }
 
-function flippedBits(mode: EccMode): readonly Mishap[] {
+function flippedBits(mode: EccMode): readonly Fault[] {
   const { flips, segmentFlips } = mode;
   return [
-    flippedBit(mode, 'bit flipped in a parity shard', (life, prng) => {
-      const flip = flips.flipSome(life, prng);
+    flippedBit(mode, 'bit flipped in a parity shard', (proc, prng) => {
+      const flip = flips.flipSome(proc, prng);
       return flip && (() => flips.isLeft(flip));
     }),
-    flippedBit(mode, 'bit flipped in a segment', (life, prng) => {
-      const flip = segmentFlips.flipSome(life, prng);
+    flippedBit(mode, 'bit flipped in a segment', (proc, prng) => {
+      const flip = segmentFlips.flipSome(proc, prng);
       return flip && (() => segmentFlips.isLeft(flip));
     }),
   ];
@@ -156,21 +158,21 @@ function flippedBits(mode: EccMode): readonly Mishap[] {
 function flippedBit(
   mode: EccMode,
   fault: FaultKind,
-  flipSome: (life: EccLife, prng: Prng) => (() => boolean) | undefined,
-): Mishap {
+  flipSome: (proc: EccProcess, prng: Prng) => (() => boolean) | undefined,
+): Fault {
   const { oracle } = mode;
   return {
     fault,
     counted: 'when it happens',
-    strike: ({ world, prng }, chosen) => {
+    inject: ({ world, prng }, chosen) => {
       // After such a loss, every remaining shard counts.
-      if (world.parameters.strikes.some(({ fault }) => fault === FAULT_BEYOND_PROMISE)) return false;
+      if (world.parameters.schedule.some(({ fault }) => fault === FAULT_BEYOND_PROMISE)) return false;
       // Checkers identify a flipped bit by its memory address, and images would copy it elsewhere.
       if (world.parameters.ecc?.journals !== undefined) return false;
       const flip = (triesLeft: number): void => {
         for (const victim of [chosen, ...world.nodes]) {
-          const life = mode.plane(victim.host)?.life;
-          const isLeft = life && oracle.mayLose([victim]) ? flipSome(life, prng) : undefined;
+          const proc = mode.plane(victim.host)?.proc;
+          const isLeft = proc && oracle.mayLose([victim]) ? flipSome(proc, prng) : undefined;
           if (isLeft === undefined) continue;
           world.faults.add(fault);
           const isRight = oracle.damage(victim);
@@ -190,16 +192,16 @@ function flippedBit(
   };
 }
 
-function severalAtOnce({ oracle }: EccMode): readonly Mishap[] {
+function severalAtOnce({ oracle }: EccMode): readonly Fault[] {
   return [
     {
       fault: 'several nodes crashed',
       counted: 'here',
-      strike: (context, victim) => {
-        if (victim.life === undefined) return false;
+      inject: (context, victim) => {
+        if (victim.proc === undefined) return false;
         const victims = [victim];
         for (const node of context.world.nodes) {
-          const isOne = node !== victim && node.life !== undefined && context.prng.chance(2, 3);
+          const isOne = node !== victim && node.proc !== undefined && context.prng.chance(2, 3);
           if (isOne && oracle.mayLose([...victims, node])) victims.push(node);
         }
         if (victims.length < 2 || !oracle.mayLose(victims)) return false;
@@ -213,10 +215,10 @@ function severalAtOnce({ oracle }: EccMode): readonly Mishap[] {
     {
       fault: ZONE_CRASHED,
       counted: 'here',
-      strike: (context, { host }) => {
+      inject: (context, { host }) => {
         const zones = context.world.parameters.ecc?.zones ?? 1;
         const isInZone = (node: SimNode): boolean => zoneOfHost(node.host, zones) === zoneOfHost(host, zones);
-        const victims = context.world.nodes.filter((node) => node.life !== undefined && isInZone(node));
+        const victims = context.world.nodes.filter((node) => node.proc !== undefined && isInZone(node));
         if (victims.length < 2 || !oracle.mayLose(victims)) return false;
         for (const node of victims) {
           node.crash();
@@ -228,9 +230,9 @@ function severalAtOnce({ oracle }: EccMode): readonly Mishap[] {
     {
       fault: 'several nodes paused',
       counted: 'here',
-      strike: (context, victim) => {
+      inject: (context, victim) => {
         const others = context.world.nodes.filter((node) => node !== victim && context.prng.chance(1, 2));
-        const victims = [victim, ...others].filter(({ life }) => life !== undefined);
+        const victims = [victim, ...others].filter(({ proc }) => proc !== undefined);
         if (victims.length < 2) return false;
         return disturb(oracle, context, victims, (lasting) => {
           for (const node of victims) pause(lasting, node, 'both');
@@ -245,17 +247,17 @@ function severalAtOnce({ oracle }: EccMode): readonly Mishap[] {
  * Stops all nodes, by `cluster stop` or by signals in any order, as soon as no node has lost its memory. Some are
  * stopped again just after they have returned.
  */
-function allStopped(mode: EccMode): Mishap {
+function allStopped(mode: EccMode): Fault {
   const { oracle } = mode;
-  const strike = (context: MishapContext): void => {
+  const inject = (context: FaultContext): void => {
     const { prng, world } = context;
     const soon = (withinMs: number, task: () => void): void =>
       void world.time.after(prng.between(0, withinMs), () => {
         if (!mode.isHealed) task();
       });
-    if (!oracle.lacksNobody) return soon(STOP_AGAIN_MS, () => strike(context));
+    if (!oracle.isComplete) return soon(STOP_AGAIN_MS, () => inject(context));
     world.faults.add(ALL_STOPPED);
-    const living = world.nodes.filter(({ life }) => life !== undefined);
+    const living = world.nodes.filter(({ proc }) => proc !== undefined);
     const how = prng.pick(['stop', 'leave', 'leave'] as const);
     const [stopWithinMs, startWithinMs] = [prng.pick([0, 50, 800, 800]), prng.pick([0, 300, 1_500])];
     const start = (node: SimNode): void => {
@@ -281,22 +283,22 @@ function allStopped(mode: EccMode): Mishap {
   return {
     fault: ALL_STOPPED,
     counted: 'when it happens',
-    strike: (context) => {
-      strike(context);
+    inject: (context) => {
+      inject(context);
       return true;
     },
   };
 }
 
 /** Crashes more than m processes at once, up to all of them. */
-function beyondPromise(mode: EccMode): Mishap {
+function beyondPromise(mode: EccMode): Fault {
   return {
     fault: 'more lost than is promised',
     counted: 'here',
-    strike: (context) => {
+    inject: (context) => {
       const { prng, world } = context;
       if (mode.map.groups.length === 0) return false;
-      const living = world.nodes.filter(({ life }) => life !== undefined);
+      const living = world.nodes.filter(({ proc }) => proc !== undefined);
       const survivors = prng.between(0, Math.max(0, living.length - mode.map.m - 1));
       const victims = [...living];
       for (let i = 0; i < survivors; i++) victims.splice(prng.below(victims.length), 1);
@@ -313,14 +315,14 @@ function beyondPromise(mode: EccMode): Mishap {
 /** Injects a fault that stalls `victims`, if the fault tolerance allows it. It ends when all its effects have ended. */
 function disturb(
   oracle: EccMode['oracle'],
-  context: MishapContext,
+  context: FaultContext,
   victims: readonly SimNode[],
-  strike: (lasting: MishapContext) => boolean,
+  inject: (lasting: FaultContext) => boolean,
 ): boolean {
   if (!oracle.mayDisturb(victims)) return false;
   const over = oracle.disturb(victims);
   let lasting = 0;
-  const struck = strike({
+  const struck = inject({
     world: context.world,
     prng: context.prng,
     startLater: (node) => context.startLater(node),

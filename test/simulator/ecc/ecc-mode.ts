@@ -11,7 +11,7 @@ import { ErasureCodec } from '../../../src/erasure/erasure-codec.js';
 import type { PeerMessage } from '../../../src/raft/messages.js';
 import { DictionaryCounts } from '../dictionary-counts.js';
 import { ECC_FAULTS } from '../fault-counts.js';
-import type { Mishap } from '../mishap-kinds.js';
+import type { Fault } from '../mishap-kinds.js';
 import { followingProblem } from '../raft-mode.js';
 import type { EccParameters } from '../scenario/ecc-parameters.js';
 import type { PlaneDeps, PlaneSetup, SimMode } from '../sim-mode.js';
@@ -19,8 +19,8 @@ import type { World } from '../world.js';
 import { DataNet } from './data-net.js';
 import { DeclaredLosses, rolledBackBy } from './declared-losses.js';
 import { incarnationByNode, type EccCluster } from './ecc-cluster.js';
-import type { EccLife } from './ecc-life.js';
-import { eccMishaps } from './ecc-mishaps.js';
+import type { EccProcess } from './ecc-life.js';
+import { eccFaults } from './ecc-mishaps.js';
 import { EccSimPlane } from './ecc-plane.js';
 import { EntryCensus } from './entry-census.js';
 import { Evictions } from './evictions.js';
@@ -75,7 +75,7 @@ const { kernel } = chooseKernel();
 
 export class EccMode implements SimMode, EccCluster {
   readonly faults = ECC_FAULTS;
-  readonly mishaps: readonly Mishap[];
+  readonly faultKinds: readonly Fault[];
   /** This may be shortly before the end of the safety phase, if no event is due in between. */
   isHealed = false;
   readonly net: DataNet;
@@ -89,7 +89,7 @@ export class EccMode implements SimMode, EccCluster {
   private readonly codec: ErasureCodec;
   /** The running incarnation's state, by host. */
   private readonly planes = new Map<string, EccSimPlane>();
-  private running: readonly EccLife[] = [];
+  private running: readonly EccProcess[] = [];
   readonly folders: ValueFolders;
   private readonly maps: MapChecker;
   private readonly leases: LeaseChecker;
@@ -167,7 +167,7 @@ export class EccMode implements SimMode, EccCluster {
         this.evictions.undoBehind(name, index);
       },
     });
-    this.mishaps = eccMishaps(this);
+    this.faultKinds = eccFaults(this);
     this.losses = new DeclaredLosses(world, this, this.keysToRead);
     this.maps = new MapChecker({
       fail: (invariant, details) => this.fail(invariant, details),
@@ -195,7 +195,7 @@ export class EccMode implements SimMode, EccCluster {
         ) {
           world.reach.count('departed members put back in sync');
         }
-        this.oracle.look();
+        this.oracle.check();
       },
     });
     this.shards = new ShardChecker({
@@ -219,7 +219,7 @@ export class EccMode implements SimMode, EccCluster {
 
   // ------------------------------------------------------------------ EccCluster
 
-  get incarnations(): readonly EccLife[] {
+  get incarnations(): readonly EccProcess[] {
     return this.running;
   }
 
@@ -259,7 +259,7 @@ export class EccMode implements SimMode, EccCluster {
     const known = { newestMap: () => this.map, persistAt: this.powerCuts.persistAt.bind(this.powerCuts) };
     const plane = new EccSimPlane({ world, ecc, net, codec, logs, shards, folders, onRebuild, ...known }, deps);
     this.planes.set(deps.host, plane);
-    this.onLives();
+    this.onProcesses();
     return plane.setup;
   }
 
@@ -302,14 +302,14 @@ export class EccMode implements SimMode, EccCluster {
   onEnded(host: string): void {
     const plane = this.planes.get(host);
     if (plane === undefined) return;
-    this.logs.onEnded(plane.life);
+    this.logs.onEnded(plane.proc);
     // Checkers identify a flipped bit by its memory address.
     if (!this.oracle.isDamaged(host)) plane.save(this.oracle.needs(host));
     this.powerCuts.onEnded(plane);
     this.flips.onEnded(host);
     this.segmentFlips.onEnded(host);
     this.planes.delete(host);
-    this.onLives();
+    this.onProcesses();
     this.oracle.onEnded(host);
   }
 
@@ -327,27 +327,27 @@ export class EccMode implements SimMode, EccCluster {
   }
 
   check(): void {
-    for (const life of this.running) {
-      if (!life.takeTurns()) continue;
-      this.caps.check(life);
-      this.sealed.look(life);
-      this.logs.check(life);
-      this.powerCuts.check(life);
-      this.releases.check(life);
-      this.states.check(life);
-      this.parity.check(life);
-      this.segmentFlips.look(life);
-      this.caps.readSums(life);
+    for (const proc of this.running) {
+      if (!proc.takeTurns()) continue;
+      this.caps.check(proc);
+      this.sealed.check(proc);
+      this.logs.check(proc);
+      this.powerCuts.check(proc);
+      this.releases.check(proc);
+      this.states.check(proc);
+      this.parity.check(proc);
+      this.segmentFlips.check(proc);
+      this.caps.readSums(proc);
     }
     this.leases.check();
     if (this.nowMs < this.rebuildAtMs) return;
     this.rebuildAtMs = this.nowMs + REBUILD_EVERY_MS;
-    for (const life of this.running) {
-      this.memory.check(life);
-      this.dictionaries.check(life);
+    for (const proc of this.running) {
+      this.memory.check(proc);
+      this.dictionaries.check(proc);
     }
     // All sets are checked if there are few, and otherwise a random one.
-    for (const group of this.map.groups) this.lookWhetherWhole(group);
+    for (const group of this.map.groups) this.checkRedundancy(group);
     this.decodability.check((sets) => (sets.length <= FEW_SETS ? sets : [this.prng.pick(sets)]));
   }
 
@@ -360,7 +360,7 @@ export class EccMode implements SimMode, EccCluster {
     }
     for (const node of world.nodes) {
       if (node.beingReplaced) return `${node.host} is being replaced`;
-      const problem = followingProblem(node, leader, spareRoleOf(node.life?.view, world.parameters));
+      const problem = followingProblem(node, leader, spareRoleOf(node.proc?.view, world.parameters));
       if (problem !== undefined) return `${node.host} ${problem}`;
       const notServing = this.planes.get(node.host)?.notServing;
       if (notServing !== undefined) return `${node.host} does not serve: ${notServing}`;
@@ -369,15 +369,15 @@ export class EccMode implements SimMode, EccCluster {
     const flip = this.flips.any;
     if (flip !== undefined) return `a bit of ${flip.host} in a shard of stripe ${flip.number} is still wrong`;
     const { any } = this.segmentFlips;
-    if (any !== undefined) return `a bit of ${any.life.host} in segment ${any.number} is still wrong`;
+    if (any !== undefined) return `a bit of ${any.proc.host} in segment ${any.number} is still wrong`;
     for (const group of map.groups) {
-      this.lookWhetherWhole(group);
+      this.checkRedundancy(group);
       const problem = this.problemOf(group) ?? this.unevenZonesOf(group);
       if (problem !== undefined) return `group ${group.id} in epoch ${group.epoch}: ${problem}`;
     }
-    for (const life of this.running) {
-      for (const { name, state } of life.states())
-        for (const id of state.notes.all.keys()) return `I45: ${life.host} keeps transaction ${id} in ${name}`;
+    for (const proc of this.running) {
+      for (const { name, state } of proc.states())
+        for (const id of state.notes.all.keys()) return `I45: ${proc.host} keeps transaction ${id} in ${name}`;
     }
     return this.leftovers();
   }
@@ -385,8 +385,8 @@ export class EccMode implements SimMode, EccCluster {
   /** A lost segment leaves head records without their buckets. */
   private leftovers(): string | undefined {
     if (this.losses.hasDeclared) return undefined;
-    for (const life of this.running) {
-      for (const { replica, position } of life.states()) {
+    for (const proc of this.running) {
+      for (const { replica, position } of proc.states()) {
         const primary = replica.primary(position);
         if (primary?.serving !== true || primary.store.partition.table.droppedCount > 0) continue;
         const left = leftoversIn(primary.store);
@@ -397,10 +397,10 @@ export class EccMode implements SimMode, EccCluster {
   }
 
   checkAtEnd(): void {
-    for (const life of this.running) {
-      this.states.checkAll(life);
-      this.memory.check(life);
-      this.dictionaries.check(life);
+    for (const proc of this.running) {
+      this.states.checkAll(proc);
+      this.memory.check(proc);
+      this.dictionaries.check(proc);
     }
     this.decodability.check((sets) => sets);
   }
@@ -418,8 +418,8 @@ export class EccMode implements SimMode, EccCluster {
       'states compared at equal index': this.states.comparisons,
       'segments sealed': this.sealed.count,
       'parity shards computed anew': this.parity.checked,
-      'flipped bits mended': this.flips.mended,
-      'flipped bits of segments mended': this.segmentFlips.mended,
+      'flipped bits mended': this.flips.repaired,
+      'flipped bits of segments mended': this.segmentFlips.repaired,
       'segments freed': this.releases.releases,
       'stores counted anew': this.memory.checked,
       'answers to degraded reads': this.shards.replies,
@@ -434,8 +434,8 @@ export class EccMode implements SimMode, EccCluster {
 
   // ------------------------------------------------------------------ inside
 
-  private onLives(): void {
-    this.running = [...this.planes.values()].map(({ life }) => life);
+  private onProcesses(): void {
+    this.running = [...this.planes.values()].map(({ proc }) => proc);
   }
 
   /** Memory limits may prevent an even distribution. */
@@ -451,9 +451,9 @@ export class EccMode implements SimMode, EccCluster {
     for (const nodeId of group.holders) {
       const member = group.inSync.find((other) => other.nodeId === nodeId);
       if (member === undefined) return `${nodeId} is not in sync`;
-      const life = incarnationByNode(this, member);
-      if (life === undefined || !sameMember(life.self, member)) return `${nodeId} is in sync in an earlier life`;
-      if (life.replicas.get(group.id)?.epoch !== group.epoch) return `${nodeId} has another epoch`;
+      const proc = incarnationByNode(this, member);
+      if (proc === undefined || !sameMember(proc.self, member)) return `${nodeId} is in sync in an earlier life`;
+      if (proc.replicas.get(group.id)?.epoch !== group.epoch) return `${nodeId} has another epoch`;
     }
     for (let position = 0; position < this.map.k; position++) {
       const holder = this.running.find(({ host }) => host === group.holders[position]);
@@ -464,7 +464,7 @@ export class EccMode implements SimMode, EccCluster {
   }
 
   /** The number of segments that are missing after a loss. */
-  private lookWhetherWhole(group: Group): void {
+  private checkRedundancy(group: Group): void {
     if (!this.losses.isOver(group) && this.problemOf(group) === undefined) this.losses.onWhole(group);
   }
 }

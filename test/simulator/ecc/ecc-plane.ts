@@ -17,7 +17,7 @@ import type { Prng } from '../../../src/base/prng.js';
 import type { ClusterMap } from '../../../src/cluster/map/cluster-map.js';
 import type { Persist } from '../../../src/cluster/membership/members.js';
 import type { ErasureCodec } from '../../../src/erasure/erasure-codec.js';
-import { bondTo } from '../../../src/grpc/cluster-bond.js';
+import { pinTo } from '../../../src/grpc/cluster-bond.js';
 import { runRebuild, type RebuildJob } from '../../../src/recovery/rebuild-plan.js';
 import { GroupReplica } from '../../../src/replication/group-replica.js';
 import type { CaptureReply, CaptureRequest } from '../../../src/service/capture-messages.js';
@@ -38,7 +38,7 @@ import type { SimThread } from '../thread.js';
 import type { World } from '../world.js';
 import { SimDataLinks } from './data-links.js';
 import type { DataNet } from './data-net.js';
-import { EccLife } from './ecc-life.js';
+import { EccProcess } from './ecc-life.js';
 import type { LogChecker } from './invariants/log-checker.js';
 import type { ShardChecker } from './invariants/shard-checker.js';
 import { checkTrimming, diskRulesOf } from './power-cuts.js';
@@ -100,7 +100,7 @@ export interface EccPlaneDeps {
 }
 
 export class EccSimPlane implements SimPlane {
-  readonly life: EccLife;
+  readonly proc: EccProcess;
   readonly links: SimDataLinks;
   readonly setup: PlaneSetup;
   readonly disk: MemoryDisk;
@@ -129,7 +129,7 @@ export class EccSimPlane implements SimPlane {
     this.shutdownImages = restoredImages.incarnations
       .filter(({ isJournaled }) => !isJournaled)
       .map(({ group }) => group);
-    this.life = new EccLife({ host, self, thread, restoredImages, newestMap, readGrant: leaseReader(memory) });
+    this.proc = new EccProcess({ host, self, thread, restoredImages, newestMap, readGrant: leaseReader(memory) });
     this.save = (isNeeded) => {
       if (this.isStopped) return folders.write(disk, values, this.checkpoints, this.side.exportImages(), isNeeded);
       // A dead process does nothing more.
@@ -145,7 +145,7 @@ export class EccSimPlane implements SimPlane {
       scheduler: thread,
       workingMemory: new WorkingMemory({ scheduler: thread }),
       wallMs: () => clock.nowMs(),
-      forwarder: new RequestSender(world, { host, thread }, prng.fork(), bondTo(deps.clusterId)),
+      forwarder: new RequestSender(world, { host, thread }, prng.fork(), pinTo(deps.clusterId)),
       readGrant: leaseReader(memory),
       cpuTimeMs: () => thread.nowMs() * ecc.placeLoads.processors,
       compression: world.parameters.compresses ? simCompression(thread, prng.fork()) : undefined,
@@ -173,20 +173,20 @@ export class EccSimPlane implements SimPlane {
           { ...spec, port, hash, layout: ecc.layout, maxKeyBytes: ecc.maxKeyBytes },
           group,
         );
-        this.life.replicas.set(group.id, replica);
+        this.proc.replicas.set(group.id, replica);
         for (const image of spec.inherited?.partitions ?? []) {
           const state = replica.state(image.position);
           if (state !== undefined) logs.onInherited(state, image);
         }
-        this.life.memory = spec.memory;
+        this.proc.memory = spec.memory;
         return replica;
       },
       submit: (requests, onTaken) => deps.submit(requests, onTaken),
       report: ({ loads, ...report }) => {
         const heavy = loads.map((load) => ({ ...load, bytes: load.bytes * ecc.placeLoads.times }));
-        deps.tellControl((control) => control.report({ ...report, loads: heavy }));
+        deps.sendToControl((control) => control.report({ ...report, loads: heavy }));
       },
-      onSnapshotWritten: (written) => deps.tellControl((control) => control.snapshotWritten(written)),
+      onSnapshotWritten: (written) => deps.sendToControl((control) => control.snapshotWritten(written)),
       onFailure: (error) => deps.onDefect(error),
     });
     this.links = new SimDataLinks({
@@ -201,7 +201,7 @@ export class EccSimPlane implements SimPlane {
       buffers,
       prng: prng.fork(),
       onDelivery: (from, messages) => {
-        logs.onDelivery(this.life, messages);
+        logs.onDelivery(this.proc, messages);
         shards.onDelivery(from, messages);
       },
     });
@@ -255,17 +255,17 @@ export class EccSimPlane implements SimPlane {
   onEvents(events: readonly ControlEvent[]): void {
     this.side.onEvents(events);
     const last = events.findLast((event) => event.type === 'map');
-    if (last !== undefined) this.life.onMapApplied(last.index, last.map);
+    if (last !== undefined) this.proc.onMapApplied(last.index, last.map);
   }
 
   /** Checks everything that the node holds, as `dcache cluster scrub` does. */
   scrub(): void {
-    this.life.thread.after(0, () => void this.side.scrub());
+    this.proc.thread.after(0, () => void this.side.scrub());
   }
 
   /** Resolves with undefined if the process ends first. */
   capture(request: CaptureRequest): Promise<CaptureReply | undefined> {
-    return runOn(this.life.thread, () => this.side.captures.step(request));
+    return runOn(this.proc.thread, () => this.side.captures.step(request));
   }
 
   get clusterId(): string {

@@ -6,7 +6,7 @@
 import { assert } from '../../../src/base/assert.js';
 import type { Prng } from '../../../src/base/prng.js';
 import type { ParityShards } from '../../../src/replication/parity-shards.js';
-import type { EccLife } from './ecc-life.js';
+import type { EccProcess } from './ecc-life.js';
 
 export interface Flip {
   readonly host: string;
@@ -18,14 +18,14 @@ export interface Flip {
 
 export class Flips {
   private readonly flips = new Set<Flip>();
-  private mendedCount = 0;
+  private repairedCount = 0;
 
-  get mended(): number {
-    return this.mendedCount;
+  get repaired(): number {
+    return this.repairedCount;
   }
 
   /** Flips a bit in some shard of a node. Undefined if it has none. */
-  flipSome({ host, replicas, map }: EccLife, prng: Prng): Flip | undefined {
+  flipSome({ host, replicas, map }: EccProcess, prng: Prng): Flip | undefined {
     const shards: { readonly parity: ParityShards; readonly number: number }[] = [];
     for (const { parity } of replicas.values()) {
       if (parity === undefined) continue;
@@ -66,8 +66,8 @@ export class Flips {
   }
 
   /** Records that the shard has been repaired. */
-  onMended(flip: Flip): void {
-    if (this.flips.delete(flip)) this.mendedCount++;
+  onRepaired(flip: Flip): void {
+    if (this.flips.delete(flip)) this.repairedCount++;
   }
 
   /** Forgets the flips in shards that no longer exist. */

@@ -47,7 +47,7 @@ export class LossOracle {
   }
 
   /** Whether no in-sync member has lost data, or is about to. */
-  get lacksNobody(): boolean {
+  get isComplete(): boolean {
     const { groups } = this.cluster.map;
     return groups.length > 0 && groups.every((group) => this.deadIn(group).size === 0);
   }
@@ -103,11 +103,11 @@ export class LossOracle {
 
   onEnded(host: string): void {
     this.doomed.delete(host);
-    this.look();
+    this.check();
   }
 
   /** Runs after a change of the map or the end of an incarnation. */
-  look(): void {
+  check(): void {
     if (this.isPlanned) return;
     for (const group of this.cluster.map.groups) {
       const living = survivorsOf(this.cluster, group).length + departedSurvivorsOf(this.cluster, group).length;

@@ -12,7 +12,7 @@ import { PROMISE_MS } from '../../../src/service/near/messages.js';
 import { NearSession } from '../../../src/service/near/near-session.js';
 import { leaderOfKey } from '../../../src/service/topology.js';
 import type { GetReply } from '../../../src/store/requests.js';
-import type { Life } from '../life.js';
+import type { SimProcess } from '../life.js';
 import type { SimPlane } from '../sim-mode.js';
 import type { World } from '../world.js';
 
@@ -27,8 +27,8 @@ export class NearReader {
   private readonly prng: Prng;
   private readonly copies: Copies;
   private readonly clockRate: number;
-  private readonly links = new Map<Life, { readonly holding: Holding; readonly cut: () => void }>();
-  private readonly promisedBy = new WeakMap<Lease, Life>();
+  private readonly links = new Map<SimProcess, { readonly holding: Holding; readonly cut: () => void }>();
+  private readonly promisedBy = new WeakMap<Lease, SimProcess>();
   private renewedAtMs = 0;
   /** The link hangs in that direction until then, while the client keeps reading. */
   private readonly hangsUntilMs = { there: 0, back: 0 };
@@ -90,11 +90,11 @@ export class NearReader {
    * zero time.
    */
   private holdAgainstNodes({ name, version, lease }: Copy): void {
-    for (const { life } of this.world.nodes) {
-      if (life?.alive !== true || life.dataThread.paused) continue;
-      const found = tryFastGet(life.plane, fromLatin1(name));
-      if (found === undefined || (found.version === version && life === this.promisedBy.get(lease))) continue;
-      const details = `${this.host} holds ${name} at version ${version}, ${life.host} answers ${found.version}`;
+    for (const { proc } of this.world.nodes) {
+      if (proc?.alive !== true || proc.dataThread.paused) continue;
+      const found = tryFastGet(proc.plane, fromLatin1(name));
+      if (found === undefined || (found.version === version && proc === this.promisedBy.get(lease))) continue;
+      const details = `${this.host} holds ${name} at version ${version}, ${proc.host} answers ${found.version}`;
       this.world.invariants.fail('I30: only who has promised a copy answers for its key, and the same', details);
     }
   }
@@ -102,28 +102,28 @@ export class NearReader {
   private fetch(key: string): void {
     const { nodes, history, time } = this.world;
     const bytes = fromLatin1(key);
-    const topology = this.prng.pick(nodes).life?.topology.current;
+    const topology = this.prng.pick(nodes).proc?.topology.current;
     const address = topology && leaderOfKey(topology, bytes);
-    const life = nodes.find(({ clientAddress }) => clientAddress === address)?.life;
-    if (life?.alive !== true) return;
+    const proc = nodes.find(({ clientAddress }) => clientAddress === address)?.proc;
+    if (proc?.alive !== true) return;
     const call = history.invoke(this.host, { key, input: { type: 'get' } }, time.nowMs);
-    (this.links.get(life)?.holding ?? this.linkTo(life)).read(key, bytes, (found) => {
+    (this.links.get(proc)?.holding ?? this.linkTo(proc)).read(key, bytes, (found) => {
       const lease = this.copies.find(key, -Infinity)?.lease;
-      if (lease !== undefined && !this.promisedBy.has(lease)) this.promisedBy.set(lease, life);
+      if (lease !== undefined && !this.promisedBy.has(lease)) this.promisedBy.set(lease, proc);
       if (found === undefined) call.notDone(time.nowMs);
       else call.done({ type: 'get', value: found.value && toLatin1(found.value), version: found.version }, time.nowMs);
     });
   }
 
-  private linkTo(life: Life): Holding {
+  private linkTo(proc: SimProcess): Holding {
     const { prng, world } = this;
     const { time } = world;
-    const { plane, dataThread: thread } = life;
+    const { plane, dataThread: thread } = proc;
     let isCut = false;
-    const newWay = (way: 'there' | 'back'): ((task: () => void) => void) => {
+    const newWay = (direction: 'there' | 'back'): ((task: () => void) => void) => {
       let lastMs = 0;
       return (task) => {
-        lastMs = Math.max(lastMs, this.hangsUntilMs[way], time.nowMs + prng.between(1, MAX_DELAY_MS));
+        lastMs = Math.max(lastMs, this.hangsUntilMs[direction], time.nowMs + prng.between(1, MAX_DELAY_MS));
         time.at(lastMs, () => {
           if (!isCut) task();
         });
@@ -153,11 +153,11 @@ export class NearReader {
       thread.after(prng.between(1, MAX_THINK_MS), () => session.onClosed());
       time.after(prng.between(1, 2 * PROMISE_MS), () => {
         holding.close();
-        this.links.delete(life);
+        this.links.delete(proc);
       });
     };
     thread.whenEnded(cut);
-    this.links.set(life, { holding, cut });
+    this.links.set(proc, { holding, cut });
     return holding;
   }
 }

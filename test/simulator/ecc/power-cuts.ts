@@ -24,12 +24,12 @@ import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
 import type { KvInput, KvResult } from '../../checker/kv-model.js';
 import { type HistoryEvent } from '../../checker/recorder.js';
 import { DISK_FULL, DISK_HUNG, POWER_CUT } from '../fault-counts.js';
-import type { Mishap, MishapContext } from '../mishap-kinds.js';
+import type { Fault, FaultContext } from '../mishap-kinds.js';
 import type { SimNode } from '../node.js';
 import type { EccParameters } from '../scenario/ecc-parameters.js';
 import type { World } from '../world.js';
 import { type EccCluster, incarnationByNode } from './ecc-cluster.js';
-import type { EccLife } from './ecc-life.js';
+import type { EccProcess } from './ecc-life.js';
 import type { EccSimPlane } from './ecc-plane.js';
 import type { LogChecker } from './invariants/log-checker.js';
 import type { MapChange } from './invariants/map-checker.js';
@@ -93,24 +93,24 @@ export class PowerCuts {
     );
   }
 
-  get mishaps(): readonly Mishap[] {
-    const cut = (context: MishapContext): boolean => {
+  get faultKinds(): readonly Fault[] {
+    const cut = (context: FaultContext): boolean => {
       this.cutSoon(context, 0, 2);
       return true;
     };
-    const diskFault = (fault: typeof DISK_FULL | typeof DISK_HUNG): Mishap => ({
+    const diskFault = (fault: typeof DISK_FULL | typeof DISK_HUNG): Fault => ({
       fault,
       counted: 'when it happens',
-      strike: (context, victim) => {
+      inject: (context, victim) => {
         this.failDiskSoon(context, victim, fault);
         return true;
       },
     });
-    return [{ fault: POWER_CUT, counted: 'when it happens', strike: cut }, diskFault(DISK_FULL), diskFault(DISK_HUNG)];
+    return [{ fault: POWER_CUT, counted: 'when it happens', inject: cut }, diskFault(DISK_FULL), diskFault(DISK_HUNG)];
   }
 
   /** All nodes have been stopped. If they come back with journals, the power is cut at some step of that transition. */
-  onAllStopped(context: MishapContext, startWithinMs: number): void {
+  onAllStopped(context: FaultContext, startWithinMs: number): void {
     const { world, prng } = context;
     if (world.parameters.ecc?.journals?.beginAfterStop !== true) return;
     this.switchJournalsOn();
@@ -128,7 +128,7 @@ export class PowerCuts {
   cutPowerOf(victims: readonly SimNode[]): void {
     this.deps.world.faults.add(POWER_CUT);
     for (const { host } of victims) {
-      const self = this.deps.plane(host)?.life.self;
+      const self = this.deps.plane(host)?.proc.self;
       if (self !== undefined) this.cutOff.push(self);
     }
     for (const node of victims) node.crash();
@@ -145,12 +145,12 @@ export class PowerCuts {
   }
 
   /** Runs after each event-loop iteration of the node. */
-  check(life: EccLife): void {
+  check(proc: EccProcess): void {
     if (this.deps.world.parameters.ecc?.journals === undefined) return;
-    for (const { name, group, position, replica, state } of life.states()) {
+    for (const { name, group, position, replica, state } of proc.states()) {
       const primary = replica.primary(position);
       if (primary?.serving !== true) continue;
-      const undone = life.group(group)?.undone ?? 0;
+      const undone = proc.group(group)?.undone ?? 0;
       const version = primary.versionAt(state.log.lastIndex + 1);
       const before = this.versions.get(name);
       if (before !== undefined && before.undone < undone && version <= before.version) {
@@ -163,16 +163,16 @@ export class PowerCuts {
   /** Runs after its files have been checked. */
   onEnded(plane: EccSimPlane): void {
     const { cluster, folders, logs } = this.deps;
-    const { life } = plane;
+    const { proc } = plane;
     this.checkAdoption(plane);
     for (const group of cluster.map.groups) {
-      const isMember = group.inSync.some((member) => sameMember(member, life.self));
-      if (!isMember || !folders.has(group, life.self) || life.replicas.get(group.id)?.epoch !== group.epoch) continue;
-      for (const partition of folders.imageOf(group, life.self)?.partitions ?? []) {
+      const isMember = group.inSync.some((member) => sameMember(member, proc.self));
+      if (!isMember || !folders.has(group, proc.self) || proc.replicas.get(group.id)?.epoch !== group.epoch) continue;
+      for (const partition of folders.imageOf(group, proc.self)?.partitions ?? []) {
         const name = `${group.id}.${partition.position}`;
         const [has, committed] = [logs.lastCommittedIn(name, partition), logs.lastCommittedOf(name)];
         if (has >= committed) continue;
-        cluster.fail('I31: a whole journal has all that is committed', `${life.host}: ${has} of ${committed}, ${name}`);
+        cluster.fail('I31: a whole journal has all that is committed', `${proc.host}: ${has} of ${committed}, ${name}`);
       }
     }
   }
@@ -207,15 +207,15 @@ export class PowerCuts {
     });
   }
 
-  private checkAdoption({ life, persist, shutdownImages }: EccSimPlane): void {
+  private checkAdoption({ proc, persist, shutdownImages }: EccSimPlane): void {
     const { cluster, folders, world } = this.deps;
     const isJournaled = world.parameters.ecc?.journals?.beginAfterStop === true && persist !== 'stop';
     if (!isJournaled || this.hasDiskFaults) return;
     for (const group of cluster.map.groups) {
-      const isMember = group.inSync.some((member) => sameMember(member, life.self));
+      const isMember = group.inSync.some((member) => sameMember(member, proc.self));
       if (!isMember || !shutdownImages.includes(group.id) || group.lossGeneration > 0) continue;
-      if (folders.imageOf(group, life.self) !== undefined) world.reach.count('shutdown images adopted by a journal');
-      else cluster.fail('I36: the disk covers a group from the start', `${life.host} in group ${group.id}`);
+      if (folders.imageOf(group, proc.self) !== undefined) world.reach.count('shutdown images adopted by a journal');
+      else cluster.fail('I36: the disk covers a group from the start', `${proc.host} in group ${group.id}`);
     }
   }
 
@@ -253,7 +253,7 @@ export class PowerCuts {
    * Cuts the power as soon as the disks have what the setting guarantees.
    * @param cutsLeft How often it may recur while the disks are read.
    */
-  private cutSoon(context: MishapContext, afterMs: number, cutsLeft: number): void {
+  private cutSoon(context: FaultContext, afterMs: number, cutsLeft: number): void {
     const { world, prng } = context;
     world.time.after(afterMs, () => {
       if (world.time.nowMs >= world.parameters.safetyMs) return;
@@ -282,28 +282,28 @@ export class PowerCuts {
     );
   }
 
-  private cut({ world, prng }: MishapContext): void {
+  private cut({ world, prng }: FaultContext): void {
     const { cluster, folders, oracle } = this.deps;
     const { groups, k } = cluster.map;
-    const living = world.nodes.filter(({ life }) => life !== undefined);
-    const isWhole = oracle.lacksNobody && groups.every(({ inSync, holders }) => inSync.length === holders.length);
+    const living = world.nodes.filter(({ proc }) => proc !== undefined);
+    const isWhole = oracle.isComplete && groups.every(({ inSync, holders }) => inSync.length === holders.length);
     // One node may keep its power, or lose its data, since k others remain for each group.
     const odd = isWhole && cluster.map.m > 0 && k > 1 && prng.chance(1, 2) ? prng.pick(living) : undefined;
-    const livesOn = odd !== undefined && prng.chance(1, 2);
-    const victims = living.filter((node) => !livesOn || node !== odd);
+    const survives = odd !== undefined && prng.chance(1, 2);
+    const victims = living.filter((node) => !survives || node !== odd);
     if (victims.length === 0) return;
     this.cutPowerOf(victims);
-    if (odd !== undefined && !livesOn) folders.wipe(odd.disk);
+    if (odd !== undefined && !survives) folders.wipe(odd.disk);
     const withinMs = prng.pick([0, 300, 1_500]);
     for (const node of victims) world.time.after(prng.between(0, withinMs), () => node.start());
   }
 
   /** Fills a disk as soon as its groups can do without it, because with `always` it leaves them meanwhile. */
-  private failDiskSoon(context: MishapContext, victim: SimNode, fault: typeof DISK_FULL | typeof DISK_HUNG): void {
+  private failDiskSoon(context: FaultContext, victim: SimNode, fault: typeof DISK_FULL | typeof DISK_HUNG): void {
     const { oracle, world } = this.deps;
     if (world.time.nowMs >= world.parameters.safetyMs) return;
-    const plane = victim.life && this.deps.plane(victim.host);
-    if (plane === undefined || !oracle.lacksNobody || !oracle.mayDisturb([victim])) {
+    const plane = victim.proc && this.deps.plane(victim.host);
+    if (plane === undefined || !oracle.isComplete || !oracle.mayDisturb([victim])) {
       world.time.after(TRY_AGAIN_MS, () => this.failDiskSoon(context, victim, fault));
       return;
     }
@@ -326,14 +326,14 @@ export class PowerCuts {
    */
   private expectToLeave(plane: EccSimPlane, waitedMs: number): void {
     const { cluster, world } = this.deps;
-    const { life, disk, checkpoints } = plane;
+    const { proc, disk, checkpoints } = plane;
     const { ecc } = world.parameters;
     if (ecc === undefined || !disk.isHung || checkpoints.mustLeave || checkpoints['state'] === 'stopped') return;
     if (waitedMs > ecc.timings.linkTimeoutMs + IDLE_CHECK_MS) {
-      cluster.fail('I38: a node whose flush hangs asks to leave', `${life.host} after ${waitedMs} ms`);
+      cluster.fail('I38: a node whose flush hangs asks to leave', `${proc.host} after ${waitedMs} ms`);
     }
     const isAwaited = plane.persist === 'always' && checkpoints['journal']?.outstanding !== undefined;
-    life.thread.after(TRY_AGAIN_MS, () => this.expectToLeave(plane, isAwaited ? waitedMs + TRY_AGAIN_MS : 0));
+    proc.thread.after(TRY_AGAIN_MS, () => this.expectToLeave(plane, isAwaited ? waitedMs + TRY_AGAIN_MS : 0));
   }
 }
 

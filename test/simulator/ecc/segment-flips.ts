@@ -9,10 +9,10 @@
 import type { Prng } from '../../../src/base/prng.js';
 import { RecordView } from '../../../src/store/segments/record.js';
 import type { Segment } from '../../../src/store/segments/segment.js';
-import type { EccLife } from './ecc-life.js';
+import type { EccProcess } from './ecc-life.js';
 
 export interface SegmentFlip {
-  readonly life: EccLife;
+  readonly proc: EccProcess;
   readonly group: number;
   readonly position: number;
   readonly number: number;
@@ -29,10 +29,10 @@ const LENGTHS_BYTES = 4;
 export class SegmentFlips {
   private readonly flips = new Set<SegmentFlip>();
   private readonly view = new RecordView();
-  private mendedCount = 0;
+  private repairedCount = 0;
 
-  get mended(): number {
-    return this.mendedCount;
+  get repaired(): number {
+    return this.repairedCount;
   }
 
   /** Returns a flip that is not repaired yet. */
@@ -42,14 +42,14 @@ export class SegmentFlips {
   }
 
   /** Flips a bit in a record of a resident sealed segment that a node leads. Returns undefined if it has none. */
-  flipSome(life: EccLife, prng: Prng): SegmentFlip | undefined {
-    const found = life.states().flatMap(({ group, position, replica, state }) => {
+  flipSome(proc: EccProcess, prng: Prng): SegmentFlip | undefined {
+    const found = proc.states().flatMap(({ group, position, replica, state }) => {
       const { log, appliedIndex, store } = state;
       // Uncommitted entries may be rolled back, which revives the records that they superseded.
       if (replica.primary(position)?.serving !== true || log.lastIndex !== appliedIndex) return [];
       return [...store.table.all()]
         .filter((segment) => segment.state === 'sealed' && segment.isRaw)
-        .filter(({ number }) => !this.isIn(life, group, number))
+        .filter(({ number }) => !this.isIn(proc, group, number))
         .map((segment) => ({ group, position, segment }));
     });
     if (found.length === 0) return undefined;
@@ -59,8 +59,8 @@ export class SegmentFlips {
     const { bytes, number, checksum } = segment;
     const wrong = (bytes[at] ?? 0) ^ (1 << prng.below(8));
     bytes[at] = wrong;
-    const isCache = life.replicas.get(group)?.parity !== undefined;
-    const flip = { life, group, position, number, checksum, isCache, at, wrong };
+    const isCache = proc.replicas.get(group)?.parity !== undefined;
+    const flip = { proc, group, position, number, checksum, isCache, at, wrong };
     this.flips.add(flip);
     return flip;
   }
@@ -70,29 +70,29 @@ export class SegmentFlips {
   }
 
   /** Returns whether a node's part of the stripe is corrupt. */
-  isIn(life: EccLife, group: number, number: number): boolean {
+  isIn(proc: EccProcess, group: number, number: number): boolean {
     for (const flip of this.flips) {
-      if (flip.life === life && flip.group === group && flip.number === number) return true;
+      if (flip.proc === proc && flip.group === group && flip.number === number) return true;
     }
     return false;
   }
 
   /** Runs after each event-loop iteration of the node. */
-  look(life: EccLife): void {
+  check(proc: EccProcess): void {
     for (const flip of this.flips) {
-      if (flip.life !== life) continue;
-      const segment = life.state(flip.group, flip.position)?.store.table.maybe(flip.number);
+      if (flip.proc !== proc) continue;
+      const segment = proc.state(flip.group, flip.position)?.store.table.maybe(flip.number);
       const isTheSame = segment !== undefined && segment.state !== 'open' && segment.checksum === flip.checksum;
       const isLeft = isTheSame && (segment.isRaw ? segment.bytes[flip.at] === flip.wrong : !flip.isCache);
       if (isLeft) continue;
       this.flips.delete(flip);
-      if (isTheSame) this.mendedCount++;
+      if (isTheSame) this.repairedCount++;
     }
   }
 
   /** Forgets the flips of an incarnation that has ended. */
   onEnded(host: string): void {
-    for (const flip of this.flips) if (flip.life.host === host) this.flips.delete(flip);
+    for (const flip of this.flips) if (flip.proc.host === host) this.flips.delete(flip);
   }
 
   /**

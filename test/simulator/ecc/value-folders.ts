@@ -54,7 +54,7 @@ export class ValueFolders {
     const disk = this.world.nodes.find(({ host }) => host === nodeId)?.disk;
     const image = disk && this.of(disk).left.get(group.id);
     const names = [incarnation, formerMember(group, nodeId)?.incarnation];
-    return image?.incarnations.some((life) => names.includes(life)) === true ? image : undefined;
+    return image?.incarnations.some((proc) => names.includes(proc)) === true ? image : undefined;
   }
 
   /** Returns whether they contain everything that it acknowledged. */
@@ -110,13 +110,13 @@ export class ValueFolders {
       folder.files = new ValueFiles(prng.pick(folder.backups));
     }
     folder.backups.push(new ValueFiles(folder.files));
-    this.look(folder);
+    this.check(folder);
   }
 
   /** Handles a crash. */
   cutPower(machine: SimDisk, disk: MemoryDisk): void {
     if (disk.cutPower(this.prng)) this.world.faults.add('write of a journal torn');
-    this.look(this.of(machine));
+    this.check(this.of(machine));
   }
 
   /** Copies the files of a node that is down, and returns the function that puts them back. */
@@ -125,17 +125,17 @@ export class ValueFolders {
     const backup = new ValueFiles(folder.files);
     return () => {
       folder.files = backup;
-      this.look(folder);
+      this.check(folder);
     };
   }
 
   wipe(machine: SimDisk): void {
     const folder = this.of(machine);
     folder.files = new ValueFiles();
-    this.look(folder);
+    this.check(folder);
   }
 
-  private look(folder: Folder): void {
+  private check(folder: Folder): void {
     const { images, damagedFiles } = folder.files.read(this.partsWith(new SlabPool()));
     if (damagedFiles.length > 0) this.world.invariants.fail('I31: a power cut damages no journal', damagedFiles.join());
     folder.left = new Map(images.map((image) => [image.group, image]));

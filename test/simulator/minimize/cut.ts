@@ -11,7 +11,7 @@ export interface Cut {
   /** The safety phase ends here. */
   readonly endMs?: number;
   /** The schedule indexes of the faults that are kept. */
-  readonly strikes?: readonly number[];
+  readonly schedule?: readonly number[];
   readonly nodes?: number;
   readonly clients?: number;
   /** The number of operations per client before everything is healed. */
@@ -27,13 +27,15 @@ export function cutDown(parameters: Parameters, cut: Cut): Parameters {
   const { workload, network, ecc } = parameters;
   const nodes = cut.nodes ?? parameters.nodes;
   const safetyMs = cut.endMs ?? parameters.safetyMs;
-  const kept = cut.strikes?.flatMap((place) => parameters.strikes[place] ?? []) ?? parameters.strikes;
+  const kept = cut.schedule?.flatMap((place) => parameters.schedule[place] ?? []) ?? parameters.schedule;
   return {
     ...parameters,
     salt: cut.salt,
     nodes,
     safetyMs,
-    strikes: kept.map((strike) => (strike.victim === 'leader' ? strike : { ...strike, victim: strike.victim % nodes })),
+    schedule: kept.map((scheduled) =>
+      scheduled.victim === 'leader' ? scheduled : { ...scheduled, victim: scheduled.victim % nodes },
+    ),
     workload: {
       ...workload,
       clients: cut.clients ?? workload.clients,
@@ -63,7 +65,7 @@ function isCut(value: unknown): value is Cut {
   for (const [name, field] of fields) {
     if (numbers.includes(name) && isCount(field)) continue;
     if (name === 'quietNetwork' && typeof field === 'boolean') continue;
-    if (name === 'strikes' && Array.isArray(field) && field.every(isCount)) continue;
+    if (name === 'schedule' && Array.isArray(field) && field.every(isCount)) continue;
     return false;
   }
   return fields.has('salt');

@@ -24,7 +24,7 @@ test('steps that do not contribute to a failure are removed, and the rest fails 
     maxRuns: 200,
   });
 
-  const faults = report.parameters.strikes.map(({ fault }) => fault);
+  const faults = report.parameters.schedule.map(({ fault }) => fault);
   expect(faults.sort()).toEqual(['clock jumped', 'node crashed']);
   expect(report.parameters).toMatchObject({ nodes: 1, workload: { clients: 1, maxOperations: 1, keys: 1 } });
   const again = await runWith(seed, cutDown(parameters, parseCut(JSON.stringify(cut))), OPTIONS);
@@ -32,7 +32,7 @@ test('steps that do not contribute to a failure are removed, and the rest fails 
   expect(again.verdict).toEqual(report.verdict);
 });
 
-test.each(['{}', '{"salt":"a"}', '{"salt":0,"seeds":1}', '{"salt":0,"strikes":["a"]}', '[]', '1'])(
+test.each(['{}', '{"salt":"a"}', '{"salt":0,"seeds":1}', '{"salt":0,"schedule":["a"]}', '[]', '1'])(
   'a cut that no search has produced is refused: %s',
   (text) => {
     expect(() => parseCut(text)).toThrow(TypeError);

@@ -68,7 +68,7 @@ class Search {
     for (let before: Cut | undefined; before !== this.cut && !this.isOver;) {
       before = this.cut;
       await this.endEarlier();
-      await this.dropStrikes();
+      await this.dropFaults();
       await this.lower('nodes', this.present.nodes);
       await this.lower('clients', this.present.workload.clients);
       await this.lower('operations', Math.min(this.present.workload.maxOperations, this.report.operations));
@@ -110,17 +110,17 @@ class Search {
   }
 
   /** Leaves out ever smaller parts of the schedule. */
-  private async dropStrikes(): Promise<void> {
-    let kept = this.cut.strikes ?? this.deps.parameters.strikes.map((_, place) => place);
+  private async dropFaults(): Promise<void> {
+    let kept = this.cut.schedule ?? this.deps.parameters.schedule.map((_, place) => place);
     const { safetyMs } = this.present;
-    const due = kept.filter((place) => (this.deps.parameters.strikes[place]?.atMs ?? Infinity) <= safetyMs);
-    if (due.length < kept.length && (await this.attempt({ strikes: due }))) kept = due;
+    const due = kept.filter((place) => (this.deps.parameters.schedule[place]?.atMs ?? Infinity) <= safetyMs);
+    if (due.length < kept.length && (await this.attempt({ schedule: due }))) kept = due;
     for (let parts = 1; kept.length > 0 && !this.isOver;) {
       const size = Math.ceil(kept.length / parts);
       let dropped = false;
       for (let from = 0; from < kept.length && !dropped; from += size) {
         const rest = kept.filter((_, i) => i < from || i >= from + size);
-        dropped = await this.attempt({ strikes: rest });
+        dropped = await this.attempt({ schedule: rest });
         if (dropped) kept = rest;
       }
       if (dropped) parts = Math.max(1, Math.min(parts, kept.length));

@@ -537,8 +537,8 @@ export const ECC_MUTATIONS = [
     name: 'wait-forgotten-at-the-old-primary',
     breaks: 'I24: a wait moves to the node that leads its key now',
     file: 'src/service/waiting/waits.ts',
-    find: 'if (stand.address === this.leaderOf(stand.ticket.key)) return stand;',
-    put: "if (stand.address !== '') return stand;",
+    find: 'if (entry.address === this.leaderOf(entry.ticket.key)) return entry;',
+    put: "if (entry.address !== '') return entry;",
   },
   {
     name: 'event-told-before-its-commit',

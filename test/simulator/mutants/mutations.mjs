@@ -313,8 +313,8 @@ export const MUTATIONS = [
     scenario: 'the leader changes while clients are blocked',
     breaks: 'I24: a wait moves to the node that leads its key now',
     file: 'src/service/waiting/waits.ts',
-    find: 'if (stand.address === this.leaderOf(stand.ticket.key)) return stand;',
-    put: "if (stand.address !== '') return stand;",
+    find: 'if (entry.address === this.leaderOf(entry.ticket.key)) return entry;',
+    put: "if (entry.address !== '') return entry;",
   },
   {
     name: 'turn-not-passed-on',

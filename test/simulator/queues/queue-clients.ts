@@ -16,7 +16,7 @@ import { ALWAYS } from '../../../src/store/requests.js';
 import { checkLinearizability } from '../../checker/check.js';
 import { HistoryRecorder } from '../../checker/recorder.js';
 import { pause } from '../administrator.js';
-import type { Life } from '../life.js';
+import type { SimProcess } from '../life.js';
 import type { World } from '../world.js';
 import { LineLink, MAX_DELAY_MS } from './line-link.js';
 import { type QueueInput, queueModel, type QueueResult } from './queue-model.js';
@@ -43,7 +43,7 @@ export class QueueClients {
   problem: string | undefined;
   private readonly world: World;
   private readonly prng: Prng;
-  private readonly nodes = new WeakMap<Life, QueueNode>();
+  private readonly nodes = new WeakMap<SimProcess, QueueNode>();
   private readonly history = new HistoryRecorder<QueueInput, QueueResult>();
   /** The blocked clients, in the order in which they started waiting. */
   private readonly waiting = new Set<Waiting>();
@@ -71,19 +71,19 @@ export class QueueClients {
     for (let i = 0; i < this.workers; i++) void this.repeat((node) => this.consume(`worker ${i}`, node));
   }
 
-  onLife(life: Life): void {
+  onProcess(proc: SimProcess): void {
     if (this.workers === 0) return;
     const { time, network } = this.world;
     const links = new Map<string, LineLink>();
     const linkTo = (address: string): LineLink | undefined => {
       if (links.get(address)?.isOver === false) return links.get(address);
       const to = this.nodeAt(address);
-      if (to === undefined || !network.connects(life.host, to.host)) return undefined;
+      if (to === undefined || !network.connects(proc.host, to.host)) return undefined;
       return links.set(address, new LineLink({ time, network, from, to, prng: this.prng })).get(address);
     };
-    const from = new QueueNode(life, linkTo);
-    this.nodes.set(life, from);
-    life.watch.listen('x', ({ key }) => this.onExpired(toLatin1(key), life.host));
+    const from = new QueueNode(proc, linkTo);
+    this.nodes.set(proc, from);
+    proc.watch.listen('x', ({ key }) => this.onExpired(toLatin1(key), proc.host));
   }
 
   /** Called when everything is healed. No client starts anything, and the blocked ones are served. */
@@ -120,7 +120,7 @@ export class QueueClients {
     // from it.
     let isQuiescent =
       this.areAllInLine() && [...waiting].every(({ turnOverMs }) => turnOverMs + MAX_DELAY_MS < beganMs);
-    const forget = [...waiting].map(({ node }) => node.life.topology.listen(() => (isQuiescent = false)));
+    const forget = [...waiting].map(({ node }) => node.proc.topology.listen(() => (isQuiescent = false)));
     await this.push('the last', first.node);
     await this.untilTaken();
     for (const each of forget) each();
@@ -139,8 +139,8 @@ export class QueueClients {
 
   private areAllInLine(): boolean {
     return [...this.waiting].every(({ node }) => {
-      const leader = this.nodeAt(leaderOfKey(node.life.topology.current, QUEUE));
-      return leader?.life.watch.takersOf(QUEUE) === this.waiting.size;
+      const leader = this.nodeAt(leaderOfKey(node.proc.topology.current, QUEUE));
+      return leader?.proc.watch.takersOf(QUEUE) === this.waiting.size;
     });
   }
 
@@ -186,7 +186,7 @@ export class QueueClients {
       if (found !== 'unsure') waiting.turnOverMs = this.world.time.nowMs;
       return found;
     };
-    const leader = (): string => leaderOfKey(node.life.topology.current, QUEUE);
+    const leader = (): string => leaderOfKey(node.proc.topology.current, QUEUE);
     const before = leader();
     const isServed = await node.run(() => {
       waiting.sinceMs = this.world.time.nowMs;
@@ -236,12 +236,12 @@ export class QueueClients {
   }
 
   private someNode(): QueueNode | undefined {
-    const { life } = this.prng.pick(this.world.nodes);
-    return life?.alive === true ? this.nodes.get(life) : undefined;
+    const { proc } = this.prng.pick(this.world.nodes);
+    return proc?.alive === true ? this.nodes.get(proc) : undefined;
   }
 
   private nodeAt(address: string): QueueNode | undefined {
-    const life = this.world.nodes.find(({ clientAddress }) => clientAddress === address)?.life;
-    return life?.alive === true ? this.nodes.get(life) : undefined;
+    const proc = this.world.nodes.find(({ clientAddress }) => clientAddress === address)?.proc;
+    return proc?.alive === true ? this.nodes.get(proc) : undefined;
   }
 }

@@ -12,9 +12,9 @@ const stateKey = (state: readonly string[]): string => state.join(' ');
 export const queueModel: Model<readonly string[], QueueInput, QueueResult> = {
   initial: [],
   step(state, input, result) {
-    const [told, after] =
+    const [reported, after] =
       input.type === 'push' ? [state.length + 1, [...state, input.element]] : [state[0] ?? null, state.slice(1)];
-    return result === undefined || result === told ? [after] : [];
+    return result === undefined || result === reported ? [after] : [];
   },
   order: () => undefined,
   equivalence: () => ({ stateKey, inputKey, shorten: (state) => state, covers: () => true }),

@@ -11,7 +11,7 @@ import { type WaitQueueOwner, WaitQueues } from '../../../src/service/waiting/wa
 import { Waits } from '../../../src/service/waiting/waits.js';
 import type { KvReply, KvRequest } from '../../../src/store/requests.js';
 import { probeOf } from '../../../src/store/watch/reservations.js';
-import type { Life } from '../life.js';
+import type { SimProcess } from '../life.js';
 import type { SimThread } from '../thread.js';
 import type { QueueResult } from './queue-model.js';
 
@@ -30,9 +30,9 @@ export function runOn<Result>(thread: SimThread, work: () => Promise<Result>): P
 }
 
 /** Sends a request as a listener of the node does. */
-export async function askLife(life: Life, request: KvRequest): Promise<KvReply | DcacheError> {
+export async function askProcess(proc: SimProcess, request: KvRequest): Promise<KvReply | DcacheError> {
   try {
-    const reply = await runOn(life.dataThread, () => life.execute(request, TIMEOUT_MS, false));
+    const reply = await runOn(proc.dataThread, () => proc.execute(request, TIMEOUT_MS, false));
     if (reply?.type === 'rejected') return new DcacheError(reply.code, reply.message);
     return reply ?? new DcacheError('OUTCOME_UNKNOWN', 'the process has ended');
   } catch (error) {
@@ -42,18 +42,18 @@ export async function askLife(life: Life, request: KvRequest): Promise<KvReply |
 }
 
 export class QueueNode {
-  readonly life: Life;
+  readonly proc: SimProcess;
   readonly host: string;
   readonly thread: SimThread;
   readonly lines: WaitQueues;
   readonly waits: Waits;
 
-  constructor(life: Life, keeperAt: (address: string) => WaitQueueOwner | undefined) {
-    this.life = life;
-    this.host = life.host;
-    this.thread = life.dataThread;
-    this.lines = new WaitQueues(life.watch, this.thread);
-    this.waits = new Waits({ topology: life.topology, scheduler: this.thread, keeperAt });
+  constructor(proc: SimProcess, keeperAt: (address: string) => WaitQueueOwner | undefined) {
+    this.proc = proc;
+    this.host = proc.host;
+    this.thread = proc.dataThread;
+    this.lines = new WaitQueues(proc.watch, this.thread);
+    this.waits = new Waits({ topology: proc.topology, scheduler: this.thread, keeperAt });
   }
 
   /** Resolves with the result of `work` on the main thread, or undefined if the process exits first. */
@@ -62,7 +62,7 @@ export class QueueNode {
   }
 
   ask(request: KvRequest): Promise<KvReply | DcacheError> {
-    return askLife(this.life, request);
+    return askProcess(this.proc, request);
   }
 
   /** Returns undefined if it is not known now. */

@@ -14,15 +14,15 @@ import {
   DISK_HUNG,
   type FaultKind,
   POWER_CUT,
-  isOfTrouble,
-  strikesOf,
+  hasFocus,
+  scheduledKindsOf,
   TROUBLES,
   ZONE_CRASHED,
-  type Trouble,
+  type FaultFocus,
 } from '../fault-counts.js';
 import { drawAddresses } from './address-parameters.js';
 import type { Draw } from './draw.js';
-import { drawFaults, drawKinds, drawStrikes, type FaultParameters, type Strike } from './fault-parameters.js';
+import { drawFaults, drawKinds, drawSchedule, type FaultParameters, type ScheduledFault } from './fault-parameters.js';
 import { drawNetworkOfLeases } from './network-parameters.js';
 import { drawDisk, drawFlow, drawHopMs, drawSnapshots } from './node-parameters.js';
 import type { Parameters } from './parameters.js';
@@ -107,7 +107,7 @@ export function drawEccParameters(draw: Draw): Parameters {
   const mayHaveMany = eviction === undefined && (journals === undefined || nodes <= 4);
   const groupsPerNode = mayHaveMany ? draw.one('groups a node', 1, 1, 1, 4) : 1;
   // Members should be down while values are evicted.
-  const trouble = eviction === undefined ? draw.one<Trouble>('trouble', ...TROUBLES, 'losses') : 'both';
+  const trouble = eviction === undefined ? draw.one<FaultFocus>('trouble', ...TROUBLES, 'losses') : 'both';
   const faults = drawEccFaults(draw, trouble);
   const layout = eviction?.layout ?? drawLayout(draw);
   const hasZones = nodes > code.k + code.m && draw.percent('zones', 50);
@@ -133,8 +133,8 @@ export function drawEccParameters(draw: Draw): Parameters {
     disk: drawDisk(draw),
     workload: journals?.settings.at(-1)?.persist === 'everysec' ? { ...workload, ...IN_THE_HISTORY } : workload,
     faults,
-    strikes: [
-      ...drawStrikes(draw, faults, nodes, { fromMs: calmMs, untilMs: safetyMs }),
+    schedule: [
+      ...drawSchedule(draw, faults, nodes, { fromMs: calmMs, untilMs: safetyMs }),
       ...(loss === undefined ? [] : [drawLoss(draw, calmMs, safetyMs)]),
       ...(stopsAll ? [drawStop(draw, calmMs, safetyMs)] : []),
       ...(journals === undefined ? [] : drawPowerCut(draw, nodes, calmMs, safetyMs)),
@@ -198,7 +198,7 @@ function drawEviction(draw: Draw, { k, m }: Code): Eviction | undefined {
 }
 
 /** The loss comes late enough for data to exist, and mostly early enough for the run to cover its consequences. */
-function drawLoss(draw: Draw, calmMs: number, safetyMs: number): Strike {
+function drawLoss(draw: Draw, calmMs: number, safetyMs: number): ScheduledFault {
   const atMs = draw.between('time of the loss', calmMs + 500, Math.max(calmMs + 500, safetyMs - 200));
   return { atMs, fault: 'more lost than is promised', victim: 0, seed: draw.stream('loss').uint32() };
 }
@@ -206,7 +206,7 @@ function drawLoss(draw: Draw, calmMs: number, safetyMs: number): Strike {
 /** The time for the nodes to return and serve clients. */
 const AFTER_STOP_MS = 2_500;
 
-function drawStop(draw: Draw, calmMs: number, safetyMs: number): Strike {
+function drawStop(draw: Draw, calmMs: number, safetyMs: number): ScheduledFault {
   const atMs = draw.between('time of the stop', calmMs + 1_000, safetyMs - AFTER_STOP_MS);
   return { atMs, fault: ALL_STOPPED, victim: 0, seed: draw.stream('stop').uint32() };
 }
@@ -237,7 +237,7 @@ function drawJournals(draw: Draw, calmMs: number, stopsAll: boolean): JournalPar
   };
 }
 
-function drawPowerCut(draw: Draw, nodes: number, calmMs: number, safetyMs: number): readonly Strike[] {
+function drawPowerCut(draw: Draw, nodes: number, calmMs: number, safetyMs: number): readonly ScheduledFault[] {
   const prng = draw.stream('power cut');
   const faults: readonly FaultKind[] = [
     POWER_CUT,
@@ -251,7 +251,7 @@ function drawPowerCut(draw: Draw, nodes: number, calmMs: number, safetyMs: numbe
 }
 
 /** There are several, since a zone crashes only if that is tolerated at the time. */
-function drawZoneLosses(draw: Draw, nodes: number, calmMs: number, safetyMs: number): readonly Strike[] {
+function drawZoneLosses(draw: Draw, nodes: number, calmMs: number, safetyMs: number): readonly ScheduledFault[] {
   const prng = draw.stream('zones that crash');
   return Array.from({ length: 4 }, () => {
     const atMs = prng.between(calmMs + 300, Math.max(calmMs + 300, safetyMs));
@@ -313,10 +313,10 @@ function drawKeyNames(draw: Draw, { k }: Code, groups: number, count: number): r
 function drawCode(draw: Draw, nodes: number): Code {
   if (draw.percent('usual code', 67)) return defaultCode(nodes);
   // Without parity no failure is tolerated, so few are injected.
-  const leastParity = nodes > 2 && draw.percent('parity', 90) ? 1 : 0;
+  const minParity = nodes > 2 && draw.percent('parity', 90) ? 1 : 0;
   const codes: Code[] = [];
   for (let k = 1; k <= nodes; k++) {
-    for (let m = leastParity; m <= 3; m++) if (checkCode(k, m, nodes) === undefined) codes.push({ k, m });
+    for (let m = minParity; m <= 3; m++) if (checkCode(k, m, nodes) === undefined) codes.push({ k, m });
   }
   return draw.one('code', ...codes);
 }
@@ -325,9 +325,9 @@ function drawCode(draw: Draw, nodes: number): Code {
  * Nodes may seldom lose their memory while others are stalled, so a run focuses on one of these or on both. Losses
  * follow one another as fast as nodes can return, whereas stalls leave time for work in between.
  */
-function drawEccFaults(draw: Draw, trouble: Trouble): FaultParameters {
+function drawEccFaults(draw: Draw, trouble: FaultFocus): FaultParameters {
   const loses = trouble === 'losses';
-  const kinds = strikesOf('ecc').filter((fault) => isOfTrouble(fault, trouble));
+  const kinds = scheduledKindsOf('ecc').filter((fault) => hasFocus(fault, trouble));
   return {
     ...drawFaults(draw, kinds),
     minIntervalMs: loses ? 20 : draw.one('shortest interval', 50, 400),

@@ -30,7 +30,7 @@ export interface WeightedFault {
 }
 
 /** One scheduled fault. It is skipped if it is not possible when it is due. */
-export interface Strike {
+export interface ScheduledFault {
   readonly atMs: number;
   readonly fault: FaultKind;
   /** The leader at that time, or a node by its index. */
@@ -61,21 +61,21 @@ export function drawKinds(draw: Draw, kinds: readonly FaultKind[], percent: numb
 }
 
 /** Draws the schedule of a run with that many nodes, within a time span. */
-export function drawStrikes(
+export function drawSchedule(
   draw: Draw,
   faults: FaultParameters,
   nodes: number,
   { fromMs, untilMs }: { readonly fromMs: number; readonly untilMs: number },
-): Strike[] {
+): ScheduledFault[] {
   const prng = draw.stream('strikes');
   const { minIntervalMs, maxIntervalMs, leaderPercent, kinds } = faults;
-  const strikes: Strike[] = [];
+  const schedule: ScheduledFault[] = [];
   const nextMs = (): number => prng.between(minIntervalMs, Math.max(minIntervalMs, maxIntervalMs));
   for (let atMs = fromMs + nextMs(); atMs <= untilMs; atMs += nextMs()) {
     const victim = prng.chance(leaderPercent, 100) ? 'leader' : prng.below(nodes);
-    strikes.push({ atMs, fault: pickWeighted(prng, kinds), victim, seed: prng.uint32() });
+    schedule.push({ atMs, fault: pickWeighted(prng, kinds), victim, seed: prng.uint32() });
   }
-  return strikes;
+  return schedule;
 }
 
 function pickWeighted(prng: Prng, kinds: readonly WeightedFault[]): FaultKind {

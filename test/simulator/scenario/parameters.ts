@@ -10,7 +10,7 @@ import type { MemoryRules } from '../../../src/store/reclaim/memory-cap.js';
 import type { AddressParameters } from './address-parameters.js';
 import { Draw } from './draw.js';
 import { drawEccParameters, type EccParameters } from './ecc-parameters.js';
-import type { FaultParameters, Strike } from './fault-parameters.js';
+import type { FaultParameters, ScheduledFault } from './fault-parameters.js';
 import type { NetworkParameters } from './network-parameters.js';
 import { drawRaftParameters } from './raft-parameters.js';
 import type { WorkloadParameters } from './workload-parameters.js';
@@ -46,7 +46,7 @@ export interface Parameters {
   readonly workload: WorkloadParameters;
   readonly faults: FaultParameters;
   /** The faults in time order. */
-  readonly strikes: readonly Strike[];
+  readonly schedule: readonly ScheduledFault[];
   /** The delay between the threads of a process. */
   readonly maxHopMs: number;
   /** The parameters of ecc mode, or undefined in raft mode. */

@@ -1,9 +1,9 @@
 /** Draws the parameters of a run in Raft mode. */
 import { NO_CAP, type MemoryRules } from '../../../src/store/reclaim/memory-cap.js';
-import { strikesOf } from '../fault-counts.js';
+import { scheduledKindsOf } from '../fault-counts.js';
 import { drawAddresses } from './address-parameters.js';
 import type { Draw } from './draw.js';
-import { drawFaults, drawStrikes, type FaultParameters } from './fault-parameters.js';
+import { drawFaults, drawSchedule, type FaultParameters } from './fault-parameters.js';
 import { drawNetwork } from './network-parameters.js';
 import { drawDisk, drawFlow, drawHopMs, drawSnapshots } from './node-parameters.js';
 import type { Parameters, StoreKind } from './parameters.js';
@@ -54,7 +54,7 @@ export function drawRaftParameters(
 ): Parameters {
   const nodes = draw.percent('many nodes', 4) ? draw.one('how many', 8, 9) : draw.one('nodes', ...SIZES);
   const safetyMs = draw.one('safety phase', 3_000, 5_000, 8_000);
-  const faults = { ...drawFaults(draw, strikesOf('raft')), ...(isAboutScripts && STALE_LEADERS) };
+  const faults = { ...drawFaults(draw, scheduledKindsOf('raft')), ...(isAboutScripts && STALE_LEADERS) };
   const store = draw.one<StoreKind>('store', 'segments', 'segments', 'segments', 'map');
   return {
     mode: 'raft',
@@ -78,7 +78,7 @@ export function drawRaftParameters(
       ...(isAboutScripts && UNLOGGED_SCRIPTS),
     },
     faults,
-    strikes: drawStrikes(draw, faults, nodes, { fromMs: 0, untilMs: safetyMs }),
+    schedule: drawSchedule(draw, faults, nodes, { fromMs: 0, untilMs: safetyMs }),
     maxHopMs: drawHopMs(draw),
     ecc: undefined,
     memoryRules: draw.one('memory rules', [NO_CAP], [NO_CAP], [SPACIOUS], [NO_CAP, TIGHT, SPACIOUS]),

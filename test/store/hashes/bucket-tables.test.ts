@@ -145,12 +145,12 @@ test.each([
   [1, 1],
   [64, 8],
   [1_024, 8],
-])('pages whose numbers are %i apart are at most %i to a bucket', (stride, most) => {
+])('pages whose numbers are %i apart are at most %i to a bucket', (stride, maximum) => {
   const tables = { buckets: 1, pageBuckets: 1_038, isMixed: false };
   const counts = new Map<number | undefined, number>();
   for (let i = 0; i < 1_000; i++) {
     const bucket = pagedBucketOf(tables, fromLatin1(`p${1 + i * stride}`));
     counts.set(bucket, 1 + (counts.get(bucket) ?? 0));
   }
-  expect(Math.max(...counts.values())).toBeLessThanOrEqual(most);
+  expect(Math.max(...counts.values())).toBeLessThanOrEqual(maximum);
 });

@@ -25,7 +25,7 @@ function newStore(before: readonly KeyRequest[]): SegmentKvStore {
 }
 
 /** Versions differ, and so may the order of fields. */
-function told(reply: KeyReply, request: KeyRequest): unknown {
+function reported(reply: KeyReply, request: KeyRequest): unknown {
   const { version: _any, ...rest } = { version: 0, ...reply };
   if (request.type === 'get' && request.hash?.type === 'fields' && reply.type === 'get') {
     return valuesIn(reply.value, request.hash.names.length);
@@ -74,7 +74,7 @@ test('for random requests, the overlay replies like the store and leaves the sam
         draft.begin((request) => store.read(request, NOW_MS), NOW_MS);
         for (const request of requests) {
           const answer = isWrite(request) ? expected.apply(request) : expected.read(request, NOW_MS);
-          expect(told(draft.execute(request), request)).toEqual(told(answer as KeyReply, request));
+          expect(reported(draft.execute(request), request)).toEqual(reported(answer as KeyReply, request));
         }
         const changes = draft.changes();
         if (changes.length > 0) {

@@ -11,18 +11,18 @@ const deadBytes = ({ partition }: SegmentStore): number => partition.table.writt
 it('a small store moves little while it is written to, and releases the memory when it is cleaned while idle', () => {
   const atOnce = smallStore({ layout: STANDARD_LAYOUT });
   const atRest = smallStore({ layout: STANDARD_LAYOUT, cleansAtRest: true });
-  let mostDead = 0;
+  let maxDead = 0;
   for (const store of [atOnce, atRest]) {
     const prng = new Prng(1);
     for (let i = 0; i < KEYS; i++) store.set(bytes(`key-${i}`), patterned(100, i), i, 0);
     for (let i = KEYS; i < 20 * KEYS; i++) {
       store.set(bytes(`key-${prng.below(KEYS)}`), patterned(100, i), i, 0);
-      if (store === atRest) mostDead = Math.max(mostDead, deadBytes(store));
+      if (store === atRest) maxDead = Math.max(maxDead, deadBytes(store));
     }
   }
   expect(atRest.cleaner.movedBytes).toBeLessThan(atOnce.cleaner.movedBytes / 4);
   // This allows for the tolerated dead bytes and the segment that is being cleaned.
-  expect(mostDead).toBeLessThan(64 * 1024);
+  expect(maxDead).toBeLessThan(64 * 1024);
 
   while (atRest.cleaner.stepInOne(100_000));
   expect(deadBytes(atRest)).toBeLessThan(0.2 * atRest.partition.table.liveBytes);
@@ -32,13 +32,13 @@ it('a small store moves little while it is written to, and releases the memory w
 it('a large store keeps its dead bytes within a fifth of the live ones under endless overwriting', () => {
   const store = smallStore({ layout: STANDARD_LAYOUT, cleansAtRest: true });
   const [keys, value, prng] = [12_000, patterned(1_024, 0), new Prng(1)];
-  let mostDead = 0;
+  let maxDead = 0;
   for (let i = 0; i < 4 * keys; i++) {
     store.set(bytes(`key-${i < keys ? i : prng.below(keys)}`), value, i, 0);
-    mostDead = Math.max(mostDead, deadBytes(store));
+    maxDead = Math.max(maxDead, deadBytes(store));
   }
   const { liveBytes } = store.partition.table;
-  expect(mostDead / liveBytes).toBeLessThan(0.2);
+  expect(maxDead / liveBytes).toBeLessThan(0.2);
   while (store.cleaner.stepInOne(100_000));
   expect(deadBytes(store) / liveBytes).toBeLessThan(0.08);
 });

@@ -15,7 +15,7 @@ const VALUE = new Uint8Array(200);
 class Cache {
   readonly store: SegmentStore = smallStore({ policy: 'lru', cleansAtRest: true });
   /** The most that one step has moved. */
-  mostMovedBytes = 0;
+  maxMovedBytes = 0;
   private version = 0;
   private freshKeys = 0;
   /** The number of segments ever released, when the current step began. */
@@ -58,7 +58,7 @@ class Cache {
       const movedBefore = store.cleaner.movedBytes;
       this.releasedBefore = this.released;
       store.relieve(0, SMALL_LAYOUT.largestBytes / 2);
-      this.mostMovedBytes = Math.max(this.mostMovedBytes, store.cleaner.movedBytes - movedBefore);
+      this.maxMovedBytes = Math.max(this.maxMovedBytes, store.cleaner.movedBytes - movedBefore);
     }
   }
 
@@ -132,7 +132,7 @@ describe('lru in ecc mode', () => {
       keys.push(...newest);
     }
     const recordBytes = cache.store.partition.table.liveBytes / cache.store.values.keyCount;
-    expect(cache.mostMovedBytes).toBeLessThan(SMALL_LAYOUT.largestBytes + 2 * recordBytes);
+    expect(cache.maxMovedBytes).toBeLessThan(SMALL_LAYOUT.largestBytes + 2 * recordBytes);
     expect(cache.store.cleaner.movedBytes).toBeLessThan(3.1 * cache.store.evictor.evicted * recordBytes);
   });
 });

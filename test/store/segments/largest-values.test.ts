@@ -11,12 +11,12 @@ test('the largest values are found, including fragmented ones, and forgotten whe
   store.set(bytes('large'), patterned(60_000, 1), 1, 0);
   store.set(bytes('middle'), patterned(5_000, 1), 1, 0);
   const largest = new LargestValues();
-  const look = (): readonly string[] =>
+  const check = (): readonly string[] =>
     largest.largest([store]).map(({ key, valueBytes }) => `${new TextDecoder().decode(key)} ${valueBytes}`);
   finished(largest.pass(() => [store]));
-  expect(look().slice(0, 2)).toEqual(['large 60000', 'middle 5000']);
+  expect(check().slice(0, 2)).toEqual(['large 60000', 'middle 5000']);
   store.delete(bytes('large'), 0);
-  expect(look()[0]).toBe('middle 5000');
+  expect(check()[0]).toBe('middle 5000');
   expect(largest.largest([])).toEqual([]);
 });
 

@@ -62,10 +62,10 @@ test.each([1, 2, 3, 4])('random patches match an array, stay within their cost a
 test('a byte of a 16 MiB string rewrites one fragment at first, and then one page', () => {
   const [store, keys] = setUp();
   keys.put(key, new Uint8Array(16 * MIB), Infinity);
-  for (const most of [260 * 1024, 5 * 1024]) {
+  for (const maximum of [260 * 1024, 5 * 1024]) {
     store.recentBytes = 0;
     keys.write(patch(9 * MIB));
-    expect(store.recentBytes).toBeLessThan(most);
+    expect(store.recentBytes).toBeLessThan(maximum);
   }
 });
 

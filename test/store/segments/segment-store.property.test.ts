@@ -68,8 +68,8 @@ function expectSame(actual: boolean, expected: boolean): void {
   if (actual !== expected) expect(actual).toBe(expected);
 }
 
-function expectAtMost(actual: number, most: number): void {
-  if (!(actual <= most)) expect(actual).toBeLessThanOrEqual(most);
+function expectAtMost(actual: number, maximum: number): void {
+  if (!(actual <= maximum)) expect(actual).toBeLessThanOrEqual(maximum);
 }
 
 /** Runs steps on a store and on the model, and compares every reply. */

@@ -32,10 +32,10 @@ function segmentBytes(store: SegmentStore): number {
 describe('a peek', () => {
   it('is inconclusive for a key that shares its tag with another', () => {
     const store = smallStore({ hash: collidingHash(1) });
-    expect(store.glance(bytes('a'))).toBe('miss');
+    expect(store.peek(bytes('a'))).toBe('miss');
     store.set(bytes('a'), bytes('1'), 1, 0);
-    expect(store.glance(bytes('b'))).toBe('unsure');
-    expect(store.glance(bytes('a'))).toBe('hit');
+    expect(store.peek(bytes('b'))).toBe('unsure');
+    expect(store.peek(bytes('a'))).toBe('hit');
     expect(store.entry.copyOfValue()).toEqual(bytes('1'));
   });
 
@@ -43,14 +43,14 @@ describe('a peek', () => {
     const store = smallStore();
     store.partition.checksBytes = true;
     store.set(bytes('k'), bytes('value'), 1, 0);
-    expect(store.glance(bytes('k'))).toBe('hit');
+    expect(store.peek(bytes('k'))).toBe('hit');
     const { table } = store.partition;
     const segment = table.get(segmentOf(store.entry.location));
     table.seal(segment.number, NO_STRIPE);
-    expect(store.glance(bytes('k'))).toBe('hit');
+    expect(store.peek(bytes('k'))).toBe('hit');
     const at = offsetOf(store.entry.location) + 12;
     segment.bytes[at] = (segment.bytes[at] ?? 0) ^ 1;
-    expect(store.glance(bytes('k'))).toBe('unsure');
+    expect(store.peek(bytes('k'))).toBe('unsure');
   });
 });
 
@@ -187,7 +187,7 @@ describe('the memory limit', () => {
     (policy) => {
       for (const maxBytes of [100_000, 1 * MIB, 3 * MIB]) {
         const store = standardStore({ maxBytes, policy });
-        let most = 0;
+        let maximum = 0;
         let refused = 0;
         for (let i = 0; i < maxBytes / 20 && refused < 500; i++) {
           try {
@@ -196,9 +196,9 @@ describe('the memory limit', () => {
             expect(error).toEqual(full);
             refused++;
           }
-          most = Math.max(most, store.cap.chargedBytes);
+          maximum = Math.max(maximum, store.cap.chargedBytes);
         }
-        expect(most).toBeLessThanOrEqual(maxBytes);
+        expect(maximum).toBeLessThanOrEqual(maxBytes);
         expect(refused > 0).toBe(policy === 'noeviction');
         const { totalBytes, idleBytes } = accountOf(store);
         expect(totalBytes - idleBytes).toBeLessThanOrEqual(maxBytes);
@@ -267,13 +267,13 @@ describe('memory', () => {
     const store = standardStore();
     const prng = new Prng(1);
     let version = 0;
-    let least = 1;
+    let minimum = 1;
     for (let i = 0; i < 30_000; i++) store.set(bytes(`key-${i}`), patterned(400, 1), ++version, 0);
     for (let i = 0; i < 90_000; i++) {
       store.set(bytes(`key-${prng.below(30_000)}`), patterned(400, 1), ++version, 0);
-      if (i % 100 === 0) least = Math.min(least, store.partition.table.liveBytes / segmentBytes(store));
+      if (i % 100 === 0) minimum = Math.min(minimum, store.partition.table.liveBytes / segmentBytes(store));
     }
-    expect(least).toBeGreaterThan(0.85);
+    expect(minimum).toBeGreaterThan(0.85);
   });
 
   it('is released when everything is deleted', () => {

@@ -74,13 +74,13 @@ describe('the slab pool', () => {
   it.each([4, 16, 64])('holds little more than is in use when that is little, in blocks of %i KiB', (sizeKib) => {
     const pool = new SlabPool();
     const blocks: Block[] = [];
-    let mostIdleOfAll = 0;
+    let maxTotalIdle = 0;
     while (pool.blockBytes < 4096 * KIB) {
       blocks.push(pool.allocate(sizeKib * KIB));
       const idle = pool.slabBytes - pool.blockBytes;
-      mostIdleOfAll = Math.max(mostIdleOfAll, idle <= 16 * KIB ? 0 : idle / pool.blockBytes);
+      maxTotalIdle = Math.max(maxTotalIdle, idle <= 16 * KIB ? 0 : idle / pool.blockBytes);
     }
-    expect(mostIdleOfAll).toBe(0);
+    expect(maxTotalIdle).toBe(0);
     for (const block of blocks) pool.free(block);
     expect(pool.regionBytes).toBe(0);
   });
@@ -89,19 +89,19 @@ describe('the slab pool', () => {
     const prng = new Prng(7);
     const pool = new SlabPool();
     const held: Block[] = [];
-    let most = 0;
+    let maximum = 0;
     for (let i = 0; i < 20_000; i++) {
       // Mostly large blocks, as in a large store, up to 40 MiB at a time; the mixture changes over time.
       const isLarge = prng.below(20_000) > i / 4;
       held.push(pool.allocate(isLarge ? 256 * KIB : 4096 << prng.below(6)));
-      most = Math.max(most, pool.regionBytes);
+      maximum = Math.max(maximum, pool.regionBytes);
       while (pool.blockBytes > 40 * 1024 * KIB) {
         const [block] = held.splice(prng.below(held.length), 1);
         if (block !== undefined) pool.free(block);
       }
     }
-    expect(pool.slabBytes).toBeLessThan(most * 1.05);
-    expect(most).toBeLessThan(40 * 1024 * KIB * 1.2);
+    expect(pool.slabBytes).toBeLessThan(maximum * 1.05);
+    expect(maximum).toBeLessThan(40 * 1024 * KIB * 1.2);
   });
 
   it('frees blocks of every size and reuses their memory', () => {

@@ -123,15 +123,15 @@ describe('a snapshot', () => {
     for (let key = 0; key < 300; key++) write(key);
     const heldBytes = accountOf(store).totalBytes;
     const snapshot = cutSnapshot(store);
-    let most = 0;
+    let maximum = 0;
     let key = 0;
     for (const _frame of snapshot.frames()) {
       for (let i = 0; i < 20; i++) write(key++ % 300);
-      most = Math.max(most, accountOf(store).lingeringBytes);
+      maximum = Math.max(maximum, accountOf(store).lingeringBytes);
     }
     expect(key).toBeGreaterThan(300);
-    expect(most).toBeGreaterThan(0);
-    expect(most).toBeLessThan(heldBytes / 4);
+    expect(maximum).toBeGreaterThan(0);
+    expect(maximum).toBeLessThan(heldBytes / 4);
     snapshot.release();
   });
 
@@ -152,12 +152,12 @@ describe('a snapshot', () => {
     ['a segment twice', (frames: Uint8Array[]) => [...frames, frames[1]]],
     ['two headers', (frames: Uint8Array[]) => [frames[0], ...frames]],
     ['nothing', () => []],
-  ])('with %s is refused', (_what, spoil) => {
+  ])('with %s is refused', (_what, corrupt) => {
     const store = smallStore();
     new Changes(9).apply([store], 300);
     const frames = [...cutSnapshot(store).frames()];
-    const spoilt = spoil(frames).filter((frame) => frame !== undefined);
-    expect(() => load(spoilt, smallStore())).toThrow(expect.objectContaining({ code: 'DATA_CORRUPT' }));
+    const corrupted = corrupt(frames).filter((frame) => frame !== undefined);
+    expect(() => load(corrupted, smallStore())).toThrow(expect.objectContaining({ code: 'DATA_CORRUPT' }));
   });
 
   it('made under another hash seed is refused as another cluster', () => {

@@ -10,17 +10,17 @@ const BRIEF: Lifetime = { type: 'ttl', ttlMs: 10 };
 let watch: KeyWatch;
 let keyEvents: KeyEventBuffer;
 let store: SegmentKvStore;
-let told: string[];
+let reported: string[];
 
 beforeEach(() => {
   watch = new KeyWatch();
   keyEvents = new KeyEventBuffer(watch);
   store = new SegmentKvStore({ keyEvents });
-  told = [];
+  reported = [];
 });
 
 const listen = (classes: string): void =>
-  watch.listen(classes, ({ name, key }) => told.push(`${name} ${toLatin1(key)}`));
+  watch.listen(classes, ({ name, key }) => reported.push(`${name} ${toLatin1(key)}`));
 
 function set(key: string, lifetime = FOREVER, bytes = 1): void {
   const value = new Uint8Array(bytes);
@@ -51,7 +51,7 @@ test('an event waits for its commit', () => {
   }
   keyEvents.onCommitted(1);
   keyEvents.onCommitted(1);
-  expect(told).toEqual(['new 1']);
+  expect(reported).toEqual(['new 1']);
 });
 
 test('an expiry is reported once, for a small value, a large one, a collection, or one overwritten before its removal', () => {
@@ -67,7 +67,7 @@ test('an expiry is reported once, for a small value, a large one, a collection, 
   set('over');
   for (let ms = 10; ms < 20; ms++) store.advanceTime(ms);
   keyEvents.onApplied(true);
-  expect(told.sort()).toEqual(['expired hash', 'expired large', 'expired over', 'expired small']);
+  expect(reported.sort()).toEqual(['expired hash', 'expired large', 'expired over', 'expired small']);
 });
 
 test('each evicted key is reported', () => {
@@ -75,6 +75,6 @@ test('each evicted key is reported', () => {
   store.setMemoryRules({ maxBytes: 8 * 2 ** 20, policy: 'lru' });
   for (let i = 0; i < 1_000; i++) set(`${i}`, FOREVER, 10_000);
   keyEvents.onApplied(true);
-  expect(told).toContain('evicted 0');
-  expect(told.length).toBe(1_000 - store.stats().keys);
+  expect(reported).toContain('evicted 0');
+  expect(reported.length).toBe(1_000 - store.stats().keys);
 });

@@ -115,10 +115,10 @@ export class NodeDrains {
     const why =
       `${nodeId} holds ${positions} shard positions, and under their --max-memory the other nodes have capacity ` +
       `for ${capacity} more`;
-    const ways =
+    const remedies =
       `add a node, raise the memory limits or delete keys first; or stop ${nodeId} before removing it, and the ` +
       'cluster tolerates one failure fewer';
-    throw new DcacheError('STORE_FULL', `${why}: ${ways}`);
+    throw new DcacheError('STORE_FULL', `${why}: ${remedies}`);
   }
 
   private untilOut(nodeId: NodeId, requested: NodeId): Promise<void> {

@@ -96,7 +96,7 @@ test('a node that comes back joins as a learner, and is promoted when the primar
         }),
       ),
     );
-    node.say({ declarations });
+    node.setReport({ declarations });
   }
   await cluster.until('it is in sync again', () => returned.map.groups.every(({ inSync }) => inSync.length === 3));
   expect(returned.map.groups.every((group) => isMember(group, returned))).toBe(true);
@@ -146,12 +146,12 @@ test('a primary with broken links is asked to release its group, and then leaves
   await cluster.scheduler.advance(quietAfterElectionMs(DEFAULT_ECC_TIMINGS));
   const [sick] = cluster.followers as [EccNode];
   const peers = cluster.nodes.filter((other) => other !== sick);
-  sick.say({ unacknowledged: peers.map(({ self }) => ({ nodeId: self.nodeId, ageMs: linkTimeoutMs + 1 })) });
+  sick.setReport({ unacknowledged: peers.map(({ self }) => ({ nodeId: self.nodeId, ageMs: linkTimeoutMs + 1 })) });
   await cluster.until('it is asked', () => sick.letGo.length > 0);
   const request = sick.letGo[0] as GroupEpoch;
   const isOut = (): boolean => !isMember(cluster.leader.map.groups[request.group], sick);
   expect(isOut()).toBe(false);
-  sick.say({ letGo: [request] });
+  sick.setReport({ letGo: [request] });
   await cluster.until('it is out of the group', isOut);
   expect(cluster.leader.map.groups[request.group]?.epoch).toBe(request.epoch + 1);
 });
@@ -161,7 +161,7 @@ test('a primary that does not release its group gets no more leases for it', asy
   await cluster.scheduler.advance(quietAfterElectionMs(DEFAULT_ECC_TIMINGS));
   const [sick] = cluster.followers as [EccNode];
   const peers = cluster.nodes.filter((other) => other !== sick);
-  sick.say({ unacknowledged: peers.map(({ self }) => ({ nodeId: self.nodeId, ageMs: linkTimeoutMs + 1 })) });
+  sick.setReport({ unacknowledged: peers.map(({ self }) => ({ nodeId: self.nodeId, ageMs: linkTimeoutMs + 1 })) });
   await cluster.until('it is asked', () => sick.letGo.length > 0);
   const { group } = sick.letGo[0] as GroupEpoch;
   await cluster.until('its lease leaves the group out', () => sick.grant.exceptGroups.includes(group));

@@ -11,11 +11,11 @@ import {
   type HeartbeatReply,
 } from '../../../../src/cluster/leases/heartbeat.js';
 import type { LeaseGrant } from '../../../../src/cluster/leases/lease-holder.js';
-import { life } from '../../../cluster/some-maps.js';
+import { incarnationOf } from '../../../cluster/some-maps.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
 
 const { heartbeatMs, leaseMs } = DEFAULT_ECC_TIMINGS;
-const SELF = life(1);
+const SELF = incarnationOf(1);
 
 let scheduler: VirtualScheduler;
 let leader: number;
@@ -50,7 +50,7 @@ beforeEach(() => {
     onHandOver: (groups) => handOver.push(...groups),
     onLeaveRefused: () => refusals++,
     onUnreachable: () => undefined,
-    onUnavailableGroups: (told) => troubles.push(told),
+    onUnavailableGroups: (reported) => troubles.push(reported),
   });
   sender.start();
 });

@@ -117,11 +117,11 @@ describe('a joining node', () => {
     node.membership.onLeadershipLost();
     expect(await settled(node.membership.admit(newcomer, false))).toEqual(first);
     expect(node.log.lastIndex()).toBe(entries);
-    const told = { clientAddress: '10.0.0.1:7104', controlAddress: newcomer.controlAddress };
-    node.membership.onPeerIdentity({ ...newcomer, raftId: 2, incarnation: newcomer.incarnation + 1, ...told });
+    const reported = { clientAddress: '10.0.0.1:7104', controlAddress: newcomer.controlAddress };
+    node.membership.onPeerIdentity({ ...newcomer, raftId: 2, incarnation: newcomer.incarnation + 1, ...reported });
     for (let i = 0; i < 5; i++) node.membership.onTick();
     await node.scheduler.settle();
-    expect(node.members.byNodeId('n4')).toMatchObject({ ...told, admittedIncarnation: newcomer.incarnation });
+    expect(node.members.byNodeId('n4')).toMatchObject({ ...reported, admittedIncarnation: newcomer.incarnation });
   });
 
   test('comes back from another address without its data only if it is to replace the one on record', async () => {
@@ -206,13 +206,13 @@ test('an address that a member announces is logged once', async () => {
 test('addresses that several members announce are logged together', async () => {
   await settled(node.membership.expect('n4'));
   await settled(node.membership.admit(newcomer, false));
-  const told = { clientAddress: '10.0.0.1:7101', dataAddress: '10.0.0.1:7301' };
+  const reported = { clientAddress: '10.0.0.1:7101', dataAddress: '10.0.0.1:7301' };
   for (const { nodeId, raftId, controlAddress } of node.members.list) {
-    node.membership.onPeerIdentity(nodeIdentity(nodeId, { raftId, controlAddress, ...told }));
+    node.membership.onPeerIdentity(nodeIdentity(nodeId, { raftId, controlAddress, ...reported }));
   }
   for (let i = 0; i < 5; i++) node.membership.onTick();
   await node.scheduler.settle();
-  expect(node.members.list).toMatchObject([told, told]);
+  expect(node.members.list).toMatchObject([reported, reported]);
 });
 
 test('a change that is uncommitted when leadership is lost has an unknown outcome', async () => {

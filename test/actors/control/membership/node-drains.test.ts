@@ -3,7 +3,7 @@ import { NodeDrains } from '../../../../src/actors/control/membership/node-drain
 import { NodeObserver, type NodeObserverDeps } from '../../../../src/cluster/map/node-observer.js';
 import type { ClusterMap } from '../../../../src/cluster/map/cluster-map.js';
 import { mayTakeShards } from '../../../../src/cluster/placement/shard-counts.js';
-import { applyAll, life, lives, newMap, nodes } from '../../../cluster/some-maps.js';
+import { applyAll, incarnationOf, incarnations, newMap, nodes } from '../../../cluster/some-maps.js';
 import { heartbeatOf, TIMINGS } from '../../../cluster/some-observations.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
 
@@ -13,16 +13,16 @@ const EMPTIED: ClusterMap = {
   ...MAP,
   groups: MAP.groups.map((group) => ({
     ...group,
-    holders: group.holders.map((id) => (id === life(2).nodeId ? life(6).nodeId : id)),
-    inSync: group.inSync.map((member) => (member.nodeId === life(2).nodeId ? life(6) : member)),
+    holders: group.holders.map((id) => (id === incarnationOf(2).nodeId ? incarnationOf(6).nodeId : id)),
+    inSync: group.inSync.map((member) => (member.nodeId === incarnationOf(2).nodeId ? incarnationOf(6) : member)),
   })),
 };
-const { nodeId } = life(2);
+const { nodeId } = incarnationOf(2);
 
 let scheduler: VirtualScheduler;
 let monitor: NodeObserver;
 let deps: Omit<NodeObserverDeps, 'leadsSinceMs' | 'patience' | 'term'>;
-let office: NodeDrains;
+let drains: NodeDrains;
 let map: ClusterMap;
 /** Settles each removal that has been started. */
 let removals: { done(): void; fail(error: Error): void }[];
@@ -46,15 +46,15 @@ function open(deps: Omit<NodeObserverDeps, 'leadsSinceMs' | 'patience' | 'term'>
   map = MAP;
   monitor = new NodeObserver({ ...deps, leadsSinceMs: 0, patience: 1, term: 1 });
   monitor.onMap(map, 0, 0);
-  office = new NodeDrains({ monitor, scheduler, map: () => map, onAsked: () => undefined });
+  drains = new NodeDrains({ monitor, scheduler, map: () => map, onAsked: () => undefined });
 }
 
 const remove = (): Promise<void> =>
   new Promise((resolve, reject) => void removals.push({ done: resolve, fail: reject }));
 const isKeptOut = (): boolean => monitor.observations(scheduler.nowMs()).removing.has(nodeId);
 
-function hearAll(count = 5, mostPlaces = 10): void {
-  for (const { nodeId: from, incarnation } of lives(count)) {
+function receiveAll(count = 5, mostPlaces = 10): void {
+  for (const { nodeId: from, incarnation } of incarnations(count)) {
     const context = { nowMs: scheduler.nowMs(), quorumContactMs: scheduler.nowMs(), lastLogIndex: 1 };
     monitor.onHeartbeat(heartbeatOf({ nodeId: from, incarnation }, { mostPlaces }, 1), {
       ...context,
@@ -65,7 +65,7 @@ function hearAll(count = 5, mostPlaces = 10): void {
 
 test('a node that is down is removed immediately', async () => {
   await scheduler.advance(TIMINGS.heartbeatTimeoutMs);
-  const removal = office.drain(nodeId, remove);
+  const removal = drains.drain(nodeId, remove);
   await scheduler.settle();
   expect(removals).toHaveLength(1);
   removals[0]?.done();
@@ -73,12 +73,12 @@ test('a node that is down is removed immediately', async () => {
 });
 
 test('a running node is drained, and removed when it has left its groups or exited', async () => {
-  hearAll();
-  const removal = office.drain(nodeId, remove);
+  receiveAll();
+  const removal = drains.drain(nodeId, remove);
   await scheduler.settle();
   expect([removals.length, isKeptOut()]).toEqual([0, true]);
   await scheduler.advance(TIMINGS.heartbeatTimeoutMs);
-  office.check();
+  drains.check();
   await scheduler.settle();
   expect([removals.length, isKeptOut()]).toEqual([1, true]);
   removals[0]?.done();
@@ -88,7 +88,7 @@ test('a running node is drained, and removed when it has left its groups or exit
 
 test('a second request waits for a removal in progress, which keeps the node out of its groups', async () => {
   await scheduler.advance(TIMINGS.heartbeatTimeoutMs);
-  const both = [office.drain(nodeId, remove), office.drain(nodeId, remove)];
+  const both = [drains.drain(nodeId, remove), drains.drain(nodeId, remove)];
   await scheduler.settle();
   expect([removals.length, isKeptOut()]).toEqual([1, true]);
   removals[0]?.done();
@@ -98,12 +98,12 @@ test('a second request waits for a removal in progress, which keeps the node out
 
 test('a failed removal can be started again', async () => {
   await scheduler.advance(TIMINGS.heartbeatTimeoutMs);
-  const failed = office.drain(nodeId, remove);
+  const failed = drains.drain(nodeId, remove);
   await scheduler.settle();
   removals[0]?.fail(new Error('the log is full'));
   await expect(failed).rejects.toThrow('the log is full');
   expect(isKeptOut()).toBe(false);
-  const again = office.drain(nodeId, remove);
+  const again = drains.drain(nodeId, remove);
   await scheduler.settle();
   removals[1]?.done();
   await again;
@@ -111,20 +111,20 @@ test('a failed removal can be started again', async () => {
 });
 
 test('a removal times out after ten seconds, and a node that is needed stays', async () => {
-  const removal = office.drain(nodeId, remove).catch((error: unknown) => error);
+  const removal = drains.drain(nodeId, remove).catch((error: unknown) => error);
   for (let seconds = 0; seconds < 10; seconds += 0.1) {
-    hearAll();
+    receiveAll();
     await scheduler.advance(100);
-    office.check();
+    drains.check();
   }
   expect(await removal).toMatchObject({ code: 'DEADLINE_EXCEEDED' });
   expect([removals.length, isKeptOut()]).toEqual([0, false]);
 });
 
 test('a loss of leadership is reported', async () => {
-  hearAll();
-  const removal = office.drain(nodeId, remove).catch((error: unknown) => error);
-  office.stop();
+  receiveAll();
+  const removal = drains.drain(nodeId, remove).catch((error: unknown) => error);
+  drains.stop();
   expect(await removal).toMatchObject({ code: 'NO_LEADER' });
 });
 
@@ -133,15 +133,15 @@ describe('when other nodes have capacity', () => {
 
   beforeEach(() => {
     open({ ...deps, clusterVersion: () => 2, members: () => nodes(6) });
-    hearAll(6);
+    receiveAll(6);
   });
 
   test('the node stays in its groups until its positions have moved', async () => {
-    const removal = office.drain(nodeId, remove);
+    const removal = drains.drain(nodeId, remove);
     await scheduler.settle();
     expect([removals.length, isEmptied(), isKeptOut()]).toEqual([0, true, false]);
     map = EMPTIED;
-    office.check();
+    drains.check();
     await scheduler.settle();
     removals[0]?.done();
     await removal;
@@ -150,8 +150,8 @@ describe('when other nodes have capacity', () => {
 
   test('a removal that exceeds it is refused with both numbers', async () => {
     open({ ...deps, clusterVersion: () => 2, members: () => nodes(6) });
-    hearAll(6, 3);
-    await expect(office.drain(nodeId, remove)).rejects.toThrow(
+    receiveAll(6, 3);
+    await expect(drains.drain(nodeId, remove)).rejects.toThrow(
       'n2 holds 5 shard positions, and under their --max-memory the other nodes have capacity for 3 more',
     );
     expect([removals.length, isEmptied()]).toEqual([0, false]);
@@ -159,51 +159,51 @@ describe('when other nodes have capacity', () => {
 
   test('a removal waits for an earlier move between other nodes', async () => {
     // Each of n1 to n5 holds a position in every group, so nothing else can move while n6 takes one from n1.
-    map = applyAll(MAP, [{ type: 'begin-move', group: 0, epoch: 1, position: 0, member: life(6) }]);
-    office.drain(nodeId, remove).catch(() => undefined);
+    map = applyAll(MAP, [{ type: 'begin-move', group: 0, epoch: 1, position: 0, member: incarnationOf(6) }]);
+    drains.drain(nodeId, remove).catch(() => undefined);
     for (let tenths = 0; tenths < 100; tenths++) {
       await scheduler.advance(100);
-      hearAll(6);
-      office.check();
+      receiveAll(6);
+      drains.check();
     }
     expect(isKeptOut()).toBe(false);
   });
 
   test('the node leaves its groups if nothing moves for three seconds', async () => {
-    office.drain(nodeId, remove).catch(() => undefined);
+    drains.drain(nodeId, remove).catch(() => undefined);
     for (let tenths = 0; tenths < 29; tenths++) {
       await scheduler.advance(100);
-      hearAll(6);
-      office.check();
+      receiveAll(6);
+      drains.check();
     }
     expect(isKeptOut()).toBe(false);
     await scheduler.advance(100);
-    hearAll(6);
-    office.check();
+    receiveAll(6);
+    drains.check();
     expect(isKeptOut()).toBe(true);
   });
 });
 
 describe('a machine with workers', () => {
-  const [third, fourth, sixth] = [life(3).nodeId, life(4).nodeId, life(6).nodeId];
+  const [third, fourth, sixth] = [incarnationOf(3).nodeId, incarnationOf(4).nodeId, incarnationOf(6).nodeId];
 
   beforeEach(() => open({ ...deps, clusterVersion: () => 9, members: () => nodes(7) }));
 
   test('moves no shard to its own workers', () => {
-    hearAll(7);
-    office.drain(nodeId, remove, [sixth]).catch(() => undefined);
+    receiveAll(7);
+    drains.drain(nodeId, remove, [sixth]).catch(() => undefined);
     expect(mayTakeShards(monitor.observations(scheduler.nowMs()), sixth)).toBe(false);
   });
 
   test('needs capacity on other machines for all its shards', async () => {
-    hearAll(7, 5);
-    await expect(office.drain(nodeId, remove, [third, sixth])).rejects.toThrow(/holds 10 shard .* for 5 more/);
+    receiveAll(7, 5);
+    await expect(drains.drain(nodeId, remove, [third, sixth])).rejects.toThrow(/holds 10 shard .* for 5 more/);
   });
 
   test('stays whole if the others cannot serve without it', async () => {
-    hearAll();
-    await expect(office.drain(nodeId, remove, [third, fourth])).rejects.toMatchObject({ code: 'NOT_ENOUGH_NODES' });
-    office.check();
+    receiveAll();
+    await expect(drains.drain(nodeId, remove, [third, fourth])).rejects.toMatchObject({ code: 'NOT_ENOUGH_NODES' });
+    drains.check();
     const { emptying, removing } = monitor.observations(scheduler.nowMs());
     expect([...removals, ...emptying, ...removing]).toEqual([]);
   });

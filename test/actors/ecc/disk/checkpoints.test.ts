@@ -26,7 +26,7 @@ const write = (value: string, key = KEY): KvRequest => set(value, { key });
 async function clusterWith(persist: Persist): Promise<VirtualNodes> {
   const cluster = new VirtualNodes(5);
   Object.assign(cluster, { persist, clusterVersion: NEWEST_CLUSTER_VERSION });
-  await cluster.tellMap(10, MAP);
+  await cluster.updateMap(10, MAP);
   return cluster;
 }
 
@@ -40,7 +40,7 @@ async function cutPower(cluster: VirtualNodes, type: 'resume' | 'undo', folders:
     const member = cluster.node(number).self;
     return { member, heir: cluster.restart(number, folders[number]).self.incarnation };
   });
-  await cluster.tellMap(20, applyAll(map, [{ type, group: 0, epoch: groupOf(map).epoch, successions }]));
+  await cluster.updateMap(20, applyAll(map, [{ type, group: 0, epoch: groupOf(map).epoch, successions }]));
 }
 
 async function valueOf(cluster: VirtualNodes, key = KEY): Promise<string | undefined> {
@@ -130,23 +130,20 @@ describe('with always', () => {
     expect(await valueOf(cluster)).toBe('under way');
   });
 
-  test.each([1, 4])(
-    'n%i exits and disowns its disk if that has lost committed entries',
-    async (number) => {
-      const cluster = await clusterWith('always');
-      const folders: ValueFiles[] = [];
-      folders[number] = new ValueFiles(cluster.node(number).values);
-      for (const value of ['one', 'two']) await cluster.execute(1, write(value));
-      await cutPower(cluster, 'resume', folders);
-      await cluster.scheduler.advance(100);
-      expect(ALL.filter((each) => cluster.node(each).failures.length > 0)).toEqual([number]);
-      expect(cluster.node(number).failures).toMatchObject([{ code: 'DATA_CORRUPT' }]);
-      expect(cluster.node(number).setAside).toEqual([
-        expect.stringContaining('older than what the node had acknowledged'),
-      ]);
-      expect(cluster.restart(number).saved).toEqual([]);
-    },
-  );
+  test.each([1, 4])('n%i exits and disowns its disk if that has lost committed entries', async (number) => {
+    const cluster = await clusterWith('always');
+    const folders: ValueFiles[] = [];
+    folders[number] = new ValueFiles(cluster.node(number).values);
+    for (const value of ['one', 'two']) await cluster.execute(1, write(value));
+    await cutPower(cluster, 'resume', folders);
+    await cluster.scheduler.advance(100);
+    expect(ALL.filter((each) => cluster.node(each).failures.length > 0)).toEqual([number]);
+    expect(cluster.node(number).failures).toMatchObject([{ code: 'DATA_CORRUPT' }]);
+    expect(cluster.node(number).setAside).toEqual([
+      expect.stringContaining('older than what the node had acknowledged'),
+    ]);
+    expect(cluster.restart(number).saved).toEqual([]);
+  });
 
   test.each(['a wrong byte', 'a missing file', 'a file that is cut off'])(
     'a journal with %s names no incarnation',
@@ -325,12 +322,12 @@ test('a node that hands over keeps its state for its image, and nothing is commi
   await cluster.execute(1, write('old'));
   const member = cluster.node(5).self;
   const departed = applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member, keepsCopy: true }]);
-  await cluster.tellMap(11, departed);
+  await cluster.updateMap(11, departed);
   expect(await valueOf(cluster)).toBe('old');
   expect(await cluster.execute(1, write('new'), 5)).toBeUndefined();
   expect(cluster.node(1).reports.at(-1)?.commitsWaiting).toEqual([0]);
   await shutDown(cluster, 5);
   expect(cluster.restart(5).saved).toMatchObject([{ incarnation: member.incarnation, isPartial: false }]);
-  await cluster.tellMap(12, applyAll(departed, [{ type: 'forget-former', group: 0, epoch: 2, members: [member] }]));
+  await cluster.updateMap(12, applyAll(departed, [{ type: 'forget-former', group: 0, epoch: 2, members: [member] }]));
   expect(await valueOf(cluster)).toBe('new');
 });

@@ -29,8 +29,8 @@ test.each<[KvRequest, string]>([
   const before = served.primary.lastIndex;
   const write = served.execute(request);
   expect([write.outcome, served.primary.lastIndex]).toEqual([undefined, before]);
-  const told = Reflect.get((await outcomeOf(write)) ?? {}, field) as Uint8Array;
-  expect(Buffer.compare(told, LARGE)).toBe(0);
+  const reported = Reflect.get((await outcomeOf(write)) ?? {}, field) as Uint8Array;
+  expect(Buffer.compare(reported, LARGE)).toBe(0);
 });
 
 test('a value that is replaced meanwhile is not returned', async () => {
@@ -45,8 +45,8 @@ test.each([
   [LARGE.length - 3, LARGE.length + 100],
 ])('bytes %i to %i are those of the value, across its fragments', (first, last) => {
   const { outcome } = served.execute({ type: 'get', key: KEY, range: { first, last } });
-  const told = Reflect.get(outcome ?? {}, 'value') as Uint8Array;
-  expect(Buffer.compare(told, LARGE.subarray(first, last + 1))).toBe(0);
+  const reported = Reflect.get(outcome ?? {}, 'value') as Uint8Array;
+  expect(Buffer.compare(reported, LARGE.subarray(first, last + 1))).toBe(0);
 });
 
 test('it is not a number', () => {

@@ -34,7 +34,7 @@ import { unlimitedMemory } from '../../../support/unlimited-memory.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
 import { bytes, set } from './served-partition.js';
 
-const BACKUP = { nodeId: 'b' as NodeId, incarnation: 1 as Incarnation };
+const REPLICA = { nodeId: 'b' as NodeId, incarnation: 1 as Incarnation };
 
 /** Creates a partition with one replica, which acknowledges at the end of each event-loop iteration. */
 class Led {
@@ -48,7 +48,7 @@ class Led {
   private readonly service: PartitionService;
   private general = 0;
 
-  constructor(takesGeneralWay: boolean) {
+  constructor(takesSlowPath: boolean) {
     const store = new PartitionStore(new SlabPool(), STANDARD_LAYOUT, new SipKeyHash({ low: 1, high: 2 }));
     const state = (this.state = {
       store,
@@ -70,7 +70,7 @@ class Led {
         newStore: () => new RecordedStore(state, { packer }),
         sums: new KeptSums(() => ({ heldBytes: 0, promisedBytes: 0 })),
       },
-      { epoch: 1, replicas: [BACKUP], learners: [], holder: 'a' as NodeId, versionFloor: 1_000_000 },
+      { epoch: 1, replicas: [REPLICA], learners: [], holder: 'a' as NodeId, versionFloor: 1_000_000 },
     ));
     const scheduler = new VirtualScheduler();
     const ignore = (): undefined => undefined;
@@ -98,10 +98,10 @@ class Led {
         rebuild: () => Promise.reject(new Error('nothing is elsewhere')),
       },
       clock: { timeMs: () => this.nowMs, maybeLogTime: () => false },
-      isImpaired: () => takesGeneralWay,
+      isImpaired: () => takesSlowPath,
       shortage: () => void this.general++,
     });
-    this.endTurn();
+    this.endIteration();
   }
 
   get segments(): unknown[] {
@@ -124,14 +124,18 @@ class Led {
     if (request.type === 'set' && this.general === before) this.atOnce++;
   }
 
-  endTurn(): void {
+  endIteration(): void {
     const { primary, nowMs } = this;
     primary.flush(nowMs);
-    const told = { index: primary.lastIndex, appliedIndex: primary.commitIndex, freeBytes: Number.MAX_SAFE_INTEGER };
+    const reported = {
+      index: primary.lastIndex,
+      appliedIndex: primary.commitIndex,
+      freeBytes: Number.MAX_SAFE_INTEGER,
+    };
     const named = { group: 0, position: 0, epoch: 1, joinIndex: 0 };
     primary.onAppendReply(
-      BACKUP,
-      { type: 'append-reply', status: 'matched', pressure: 'none', ...named, ...told },
+      REPLICA,
+      { type: 'append-reply', status: 'matched', pressure: 'none', ...named, ...reported },
       nowMs,
     );
     this.service.onProgress();
@@ -171,10 +175,10 @@ test('a fast-path set voids a recorded miss (I14)', () => {
   led.execute(set('opens a segment', { key: bytes('other') }));
   led.execute({ type: 'get', key, notesMiss: true });
   led.execute(set('newer', { lifetime: { type: 'ttl', ttlMs: 5 } }));
-  led.endTurn();
+  led.endIteration();
   led.nowMs += 10;
   led.execute(set('computed', { condition: { type: 'absent', miss: '1.1' } }));
-  led.endTurn();
+  led.endIteration();
   expect(led.outcomes).toContainEqual(expect.objectContaining({ miss: '1.1' }));
   expect([led.atOnce, led.outcomes.at(-1)]).toEqual([1, expect.objectContaining({ applied: false })]);
 });
@@ -188,7 +192,7 @@ test('the fast and the slow path give the same log, segments and replies', () =>
         for (const each of [...steps, 0]) {
           if (typeof each !== 'number') led.execute(each);
           else {
-            led.endTurn();
+            led.endIteration();
             led.nowMs += each;
           }
         }

@@ -37,12 +37,15 @@ test('a write and all reads that would reveal it wait, and other keys do not', a
 });
 
 test('no fast read is served and no event is emitted, although the write is committed', async () => {
-  const told: string[] = [];
-  served.watch.listen('$', ({ name }) => told.push(name));
+  const reported: string[] = [];
+  served.watch.listen('$', ({ name }) => reported.push(name));
   served.committed(set('new'));
-  expect([served.service.tryFastGet({ type: 'get', key: bytes('k') }, new ByteSlab()), told]).toEqual([undefined, []]);
+  expect([served.service.tryFastGet({ type: 'get', key: bytes('k') }, new ByteSlab()), reported]).toEqual([
+    undefined,
+    [],
+  ]);
   await answeredEarly();
-  expect(told).toEqual(['set']);
+  expect(reported).toEqual(['set']);
 });
 
 test('a key that a script has copied the new value to waits too', async () => {
@@ -65,27 +68,27 @@ test('a write waits for a node that invalidates its tracking clients', async () 
 });
 
 test('the event of an uncommitted write is not emitted if the primary is deposed', () => {
-  const told: string[] = [];
-  served.watch.listen('$', ({ name }) => told.push(name));
+  const reported: string[] = [];
+  served.watch.listen('$', ({ name }) => reported.push(name));
   served.execute(set('1', { key: bytes('other') }));
   served.service.onProgress();
   served.service.end();
-  expect(told).toEqual([]);
+  expect(reported).toEqual([]);
 });
 
 test('a near cache that asks meanwhile is answered after commit and invalidation, or when the primary is deposed', async () => {
-  const told: string[] = [];
-  const ask = (name: string): boolean => served.service.whenSettled(bytes('k'), () => told.push(name));
+  const reported: string[] = [];
+  const ask = (name: string): boolean => served.service.whenSettled(bytes('k'), () => reported.push(name));
   expect(ask('nothing changes')).toBe(false);
   served.execute(set('new'));
   expect(ask('first')).toBe(true);
   served.commit();
-  expect(told).toEqual([]);
+  expect(reported).toEqual([]);
   recall.end();
   await served.scheduler.settle();
   served.execute(set('newer'));
   ask('second');
-  expect(told).toEqual(['first']);
+  expect(reported).toEqual(['first']);
   served.service.end();
-  expect(told).toEqual(['first', 'second']);
+  expect(reported).toEqual(['first', 'second']);
 });

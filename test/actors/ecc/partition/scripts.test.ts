@@ -3,7 +3,7 @@ import { beforeEach, expect, test } from 'vitest';
 import { LIMITS } from '../../../../src/base/limits.js';
 import { asLongProgram } from '../../../../src/store/scripts.js';
 import type { KvRequest } from '../../../../src/store/requests.js';
-import { scripted, toldBy } from '../../../redis/scripts/empty-cache.js';
+import { scripted, replyOf } from '../../../redis/scripts/empty-cache.js';
 import { bytes, GET, ServedPartition, set, type Tracked } from './served-partition.js';
 
 const K = { keys: ['k'] };
@@ -15,17 +15,17 @@ beforeEach(() => {
   served = new ServedPartition();
 });
 
-const told = ({ outcome }: Tracked): string => {
+const reported = ({ outcome }: Tracked): string => {
   if (outcome === undefined || 'code' in outcome) return String(outcome && outcome.code);
-  return toldBy(outcome);
+  return replyOf(outcome);
 };
 
 test('decide on the newest state, one after the other, and are answered when that is committed', () => {
   served.execute(set('5'));
   const scripts = [served.execute(scripted(INCR, K)), served.execute(scripted(INCR, K))];
-  expect(scripts.map(told)).toEqual(['undefined', 'undefined']);
+  expect(scripts.map(reported)).toEqual(['undefined', 'undefined']);
   served.commit();
-  expect(scripts.map(told)).toEqual([':6\r\n', ':7\r\n']);
+  expect(scripts.map(reported)).toEqual([':6\r\n', ':7\r\n']);
   expect(served.execute(GET).outcome).toMatchObject({ value: bytes('7') });
 });
 
@@ -34,10 +34,10 @@ test('that only read change nothing, and need the lease', () => {
   const { lastIndex } = served.primary;
   served.lease.isHeld = false;
   const script = served.execute(scripted("return redis.call('GET', KEYS[1])", K));
-  expect(told(script)).toBe('undefined');
+  expect(reported(script)).toBe('undefined');
   served.lease.isHeld = true;
   served.service.onProgress();
-  expect(told(script)).toBe('$1\r\n5\r\n');
+  expect(reported(script)).toBe('$1\r\n5\r\n');
   expect(served.primary.lastIndex).toBe(lastIndex);
 });
 
@@ -46,16 +46,16 @@ test('see an expired key as missing once its removal is committed', async () => 
   served.wallMs += 1_000;
   const script = served.execute(scripted("return redis.call('EXISTS', KEYS[1])", K));
   await served.scheduler.settle();
-  expect(told(script)).toBe('undefined');
+  expect(reported(script)).toBe('undefined');
   served.commit();
-  expect(told(script)).toBe(':0\r\n');
+  expect(reported(script)).toBe(':0\r\n');
 });
 
 test('that run for too long have no effect', () => {
   served.committed(set('5'));
   const { lastIndex } = served.primary;
   const script = served.execute(scripted("redis.call('DEL', KEYS[1]) while true do end", K));
-  expect(told(script)).toMatch(/^-ERR the script takes too much time/);
+  expect(reported(script)).toMatch(/^-ERR the script takes too much time/);
   expect(served.primary.lastIndex).toBe(lastIndex);
 });
 
@@ -68,7 +68,7 @@ test('that change more than fits into a lease are refused as a whole', async () 
   const program = asLongProgram(request.script.program);
   const script = served.execute({ ...request, script: { program, readsOnly: false } });
   await served.scheduler.advance(100);
-  expect(told(script)).toBe('INVALID_ARGUMENT');
+  expect(reported(script)).toBe('INVALID_ARGUMENT');
   expect(served.primary.lastIndex).toBe(lastIndex);
 });
 
@@ -90,7 +90,7 @@ test('wait for remote segments', async () => {
   served.rebuilds[0]?.resolve();
   await served.scheduler.settle();
   served.commit();
-  expect(told(script)).toBe(':6\r\n');
+  expect(reported(script)).toBe(':6\r\n');
 });
 
 test('may use computed keys in the partition of the declared ones, and fetch their remote records', async () => {
@@ -100,13 +100,13 @@ test('may use computed keys in the partition of the declared ones, and fetch the
   const script = served.execute(scripted("return redis.call('GET', KEYS[1] .. ':n')", built));
   const other = served.execute(scripted("return redis.call('GET', 'n')", built));
   served.commit();
-  expect([told(script), told(other)]).toEqual(['undefined', '$-1\r\n']);
+  expect([reported(script), reported(other)]).toEqual(['undefined', '$-1\r\n']);
   expect(served.rebuilds).toHaveLength(1);
   served.giveBackAll();
   served.rebuilds[0]?.resolve();
   await served.scheduler.settle();
   served.commit();
-  expect(told(script)).toBe('$1\r\n5\r\n');
+  expect(reported(script)).toBe('$1\r\n5\r\n');
 });
 
 test('wait for memory, and then run again', async () => {
@@ -119,5 +119,5 @@ test('wait for memory, and then run again', async () => {
   served.primary.memory.allowanceBytes = Infinity;
   served.service.onProgress();
   served.commit();
-  expect(told(script)).toBe(':1000\r\n');
+  expect(reported(script)).toBe(':1000\r\n');
 });

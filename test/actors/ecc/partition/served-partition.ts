@@ -77,7 +77,7 @@ export class ServedPartition {
   /** Whether the other members support a flush as one entry. */
   deletesKeysAtomically = true;
   /** The admission decision for every set. */
-  takesGeneralWay = false;
+  takesSlowPath = false;
   /** The reason why waiting is futile. */
   shortage: DcacheError | undefined;
   readonly rebuilds: Rebuild[] = [];
@@ -134,7 +134,7 @@ export class ServedPartition {
       largestWriteBytes: () => 10_000_000,
       onMemoryFreed: () => undefined,
       onRefused: () => undefined,
-      isImpaired: () => this.takesGeneralWay || this.shortage !== undefined || this.needed.length > 0,
+      isImpaired: () => this.takesSlowPath || this.shortage !== undefined || this.needed.length > 0,
       shortage: () => this.shortage,
       onChanged: () => this.changes++,
       giveBack: (pending) => this.givenBack.push(pending),

@@ -27,7 +27,7 @@ beforeEach(async () => {
     return { watch, scripts: engine };
   });
   nodes.clusterVersion = NEWEST_CLUSTER_VERSION;
-  await nodes.tellMap(1, newMap(2, 1, 4));
+  await nodes.updateMap(1, newMap(2, 1, 4));
 });
 
 function countOf(step: 'attempt' | 'round' | 'run'): number {

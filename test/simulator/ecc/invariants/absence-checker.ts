@@ -64,8 +64,8 @@ export class AbsenceChecker {
   onHeartbeat(host: string, { nodeId, incarnation, sequence, answeredIn }: Heartbeat): void {
     const incarnations = this.sequences.get(`${answeredIn} ${nodeId}`) ?? new Map<number, number>();
     this.sequences.set(`${answeredIn} ${nodeId}`, incarnations);
-    const isOfEarlierLife = incarnations.has(incarnation) && [...incarnations.keys()].at(-1) !== incarnation;
-    if (isOfEarlierLife || sequence < (incarnations.get(incarnation) ?? 0)) return;
+    const isOfEarlierIncarnation = incarnations.has(incarnation) && [...incarnations.keys()].at(-1) !== incarnation;
+    if (isOfEarlierIncarnation || sequence < (incarnations.get(incarnation) ?? 0)) return;
     incarnations.set(incarnation, sequence);
     this.heartbeats.onHeard(host, answeredIn, nodeId);
   }

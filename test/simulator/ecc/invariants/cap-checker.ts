@@ -6,7 +6,7 @@
 import type { NodeMemory } from '../../../../src/replication/node-memory.js';
 import { type FaultCounts, MEMORY_SHORT } from '../../fault-counts.js';
 import type { EccCluster } from '../ecc-cluster.js';
-import type { EccLife } from '../ecc-life.js';
+import type { EccProcess } from '../ecc-life.js';
 
 export class CapChecker {
   private readonly cluster: EccCluster;
@@ -21,9 +21,9 @@ export class CapChecker {
     this.faults = faults;
   }
 
-  check(life: EccLife): void {
-    const { host, memory } = life;
-    if (memory?.rules.ceilingBytes !== undefined) this.checkDescent(life, memory);
+  check(proc: EccProcess): void {
+    const { host, memory } = proc;
+    if (memory?.rules.ceilingBytes !== undefined) this.checkDescent(proc, memory);
     if (memory === undefined || memory.rules.maxBytes === Infinity) return;
     const { heldBytes, limitBytes } = memory;
     if (memory.rules.ceilingBytes === undefined && limitBytes !== memory.rules.maxBytes) {
@@ -40,7 +40,7 @@ export class CapChecker {
     this.faults.add(MEMORY_SHORT);
   }
 
-  private checkDescent({ host, replicas }: EccLife, memory: NodeMemory): void {
+  private checkDescent({ host, replicas }: EccProcess, memory: NodeMemory): void {
     const { limitBytes } = memory;
     const { maxBytes } = memory.rules;
     const last = this.last.get(memory);
@@ -57,7 +57,7 @@ export class CapChecker {
    * Reads the sums, so that they are cached and would be stale after the next iteration if it invalidated them too
    * late. Inspecting a store invalidates them.
    */
-  readSums({ memory }: EccLife): number {
+  readSums({ memory }: EccProcess): number {
     return memory?.isLimited === true ? memory.heldBytes : 0;
   }
 }

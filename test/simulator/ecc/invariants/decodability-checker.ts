@@ -9,7 +9,7 @@ import { primaryOf, sameMember, type Group } from '../../../../src/cluster/map/c
 import type { SegmentLayout } from '../../../../src/store/segments/layout.js';
 import { hashBytes } from '../../../../src/store/segments/byte-hash.js';
 import type { SegmentListing } from '../../../../src/replication/messages.js';
-import type { EccLife } from '../ecc-life.js';
+import type { EccProcess } from '../ecc-life.js';
 import type { Flips } from '../flips.js';
 import type { SegmentFlips } from '../segment-flips.js';
 import { incarnationByNode, type EccCluster } from '../ecc-cluster.js';
@@ -50,7 +50,7 @@ export class DecodabilityChecker {
   }
 
   /** @param pick Selects some or all of the sets of survivors. */
-  check(pick: (sets: readonly (readonly EccLife[])[]) => readonly (readonly EccLife[])[]): void {
+  check(pick: (sets: readonly (readonly EccProcess[])[]) => readonly (readonly EccProcess[])[]): void {
     for (const group of this.cluster.map.groups) {
       const members = this.livingMembers(group);
       if (!this.isStrict(group) || members.length < this.cluster.map.k || this.unrest(group) !== undefined) continue;
@@ -85,22 +85,22 @@ export class DecodabilityChecker {
       const primary = primaryOf(group, position);
       const leading = members.find(({ self }) => primary !== undefined && sameMember(self, primary));
       const index = leading?.replicas.get(id)?.primary(position)?.lastIndex;
-      for (const life of members) {
+      for (const proc of members) {
         // Later entries in a replica's log are from an earlier primary, and the next Append drops them.
-        const applied = life.state(id, position)?.appliedIndex;
-        if (applied !== undefined && applied !== index) return `${life.host} has applied ${applied} of ${index}`;
+        const applied = proc.state(id, position)?.appliedIndex;
+        if (applied !== undefined && applied !== index) return `${proc.host} has applied ${applied} of ${index}`;
       }
     }
     return undefined;
   }
 
-  private livingMembers({ inSync }: Group): readonly EccLife[] {
-    return inSync.map((member) => incarnationByNode(this.cluster, member)).filter((life) => life !== undefined);
+  private livingMembers({ inSync }: Group): readonly EccProcess[] {
+    return inSync.map((member) => incarnationByNode(this.cluster, member)).filter((proc) => proc !== undefined);
   }
 
-  private checkSurvivors(group: Group, survivors: readonly EccLife[]): void {
+  private checkSurvivors(group: Group, survivors: readonly EccProcess[]): void {
     for (let position = 0; position < this.cluster.map.k; position++) {
-      const witness = survivors.find((life) => life.state(group.id, position) !== undefined);
+      const witness = survivors.find((proc) => proc.state(group.id, position) !== undefined);
       if (witness === undefined) {
         this.fail(group, survivors, `nobody holds anything of position ${position}`);
         continue;
@@ -112,19 +112,19 @@ export class DecodabilityChecker {
 
   private checkSegment(
     group: Group,
-    survivors: readonly EccLife[],
+    survivors: readonly EccProcess[],
     position: number,
     { number, checksum }: SegmentListing,
   ): void {
     const { k } = this.cluster.map;
-    if (survivors.some((life) => this.hasFlip(life, group.id, number))) return; // counts against m until it is repaired
+    if (survivors.some((proc) => this.hasFlip(proc, group.id, number))) return; // counts against m until it is repaired
     const sizeBytes = this.layout.sizeBytes(number);
     const data = Array.from({ length: k }, (_, d) => this.rawSegment(group.id, survivors, d, number, sizeBytes));
     this.rebuilt++;
     const here = data[position];
     const target = here ?? new Uint8Array(sizeBytes);
     if (here === null) {
-      const parities = survivors.flatMap((life) => shardOf(life, group.id, number));
+      const parities = survivors.flatMap((proc) => shardOf(proc, group.id, number));
       const wanted = [{ shard: { type: 'data', position }, target }] as const;
       const contents = parities.map(({ index, contributions }) => ({ index, contributions }));
       const known = setOf(data.flatMap((bytes, d) => (bytes === null ? [] : [d])));
@@ -140,15 +140,15 @@ export class DecodabilityChecker {
     }
   }
 
-  private hasFlip(life: EccLife, group: number, number: number): boolean {
-    const parity = life.replicas.get(group)?.parity;
-    if (this.segmentFlips.isIn(life, group, number)) return true;
+  private hasFlip(proc: EccProcess, group: number, number: number): boolean {
+    const parity = proc.replicas.get(group)?.parity;
+    if (this.segmentFlips.isIn(proc, group, number)) return true;
     return parity !== undefined && this.flips.of(parity, number) !== undefined;
   }
 
-  private lengthOf(group: number, survivors: readonly EccLife[], position: number, number: number): number {
-    for (const life of survivors) {
-      const segment = life.state(group, position)?.store.table.maybe(number);
+  private lengthOf(group: number, survivors: readonly EccProcess[], position: number, number: number): number {
+    for (const proc of survivors) {
+      const segment = proc.state(group, position)?.store.table.maybe(number);
       if (segment !== undefined) return segment.length;
     }
     return 0;
@@ -159,13 +159,13 @@ export class DecodabilityChecker {
    */
   private rawSegment(
     group: number,
-    survivors: readonly EccLife[],
+    survivors: readonly EccProcess[],
     position: number,
     number: number,
     sizeBytes: number,
   ): Uint8Array | null {
-    for (const life of survivors) {
-      const segment = life.state(group, position)?.store.table.maybe(number);
+    for (const proc of survivors) {
+      const segment = proc.state(group, position)?.store.table.maybe(number);
       if (segment?.state !== 'sealed' || !segment.isRaw) continue;
       const shard = new Uint8Array(sizeBytes);
       shard.set(segment.bytes.subarray(0, segment.length));
@@ -174,15 +174,15 @@ export class DecodabilityChecker {
     return null;
   }
 
-  private fail({ id, epoch }: Group, survivors: readonly EccLife[], what: string): void {
+  private fail({ id, epoch }: Group, survivors: readonly EccProcess[], what: string): void {
     const who = survivors.map(({ host }) => host).join(', ');
     if (this.noteGap !== undefined) return this.noteGap(`from ${who}: ${what}`);
     this.cluster.fail('I10: every sealed segment can be rebuilt', `group ${id}, epoch ${epoch}, from ${who}: ${what}`);
   }
 }
 
-function shardOf(life: EccLife, group: number, number: number): ParityShard[] {
-  const parity = life.replicas.get(group)?.parity;
+function shardOf(proc: EccProcess, group: number, number: number): ParityShard[] {
+  const parity = proc.replicas.get(group)?.parity;
   const bytes = parity?.shard(number);
   if (parity === undefined || bytes === undefined) return [];
   const contributions = setOf(parity.contributions(number).map(({ position }) => position));

@@ -10,7 +10,7 @@ import {
 } from '../../../../src/cluster/dictionaries/dictionaries.js';
 import { packedWith } from '../../packed-with.js';
 import type { EccCluster } from '../ecc-cluster.js';
-import type { EccLife } from '../ecc-life.js';
+import type { EccProcess } from '../ecc-life.js';
 
 export class DictionaryChecker {
   private readonly cluster: EccCluster;
@@ -32,23 +32,23 @@ export class DictionaryChecker {
     if (!isSignificant) return;
     this.newest = dictionaries;
     // The check is immediate, because the values may happen to be recompressed later.
-    for (const life of this.cluster.incarnations) this.check(life);
+    for (const proc of this.cluster.incarnations) this.check(proc);
   }
 
-  check(life: EccLife): void {
+  check(proc: EccProcess): void {
     const { next, list } = this.newest;
     if (next - 1 === list.length) return;
-    for (const { name, group, position, replica, state } of life.states()) {
+    for (const { name, group, position, replica, state } of proc.states()) {
       const now = this.cluster.map.groups[group];
-      const isMember = now?.inSync.some((member) => sameMember(member, life.self)) === true;
-      if (!isMember || life.group(group)?.epoch !== now.epoch) continue;
+      const isMember = now?.inSync.some((member) => sameMember(member, proc.self)) === true;
+      if (!isMember || proc.group(group)?.epoch !== now.epoch) continue;
       const isWhole = replica.primary(position)?.serving === true || state.appliedIndex === state.log.lastIndex;
       if (!isWhole) continue;
       for (const number of packedWith(state.store).keys()) {
         if (number >= next || list.some((dictionary) => dictionary.number === number)) continue;
         this.cluster.fail(
           'I21: a dictionary goes when nothing needs it',
-          `${life.host} has values of partition ${name} that are packed with dictionary ${number}, which is dropped`,
+          `${proc.host} has values of partition ${name} that are packed with dictionary ${number}, which is dropped`,
         );
       }
     }

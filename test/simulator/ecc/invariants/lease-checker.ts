@@ -3,19 +3,19 @@
  * removed from its group can no longer serve them.
  */
 import { primaryOf, sameMember } from '../../../../src/cluster/map/cluster-map.js';
-import type { EccLife, PartitionSeen } from '../ecc-life.js';
+import type { EccProcess, PartitionSeen } from '../ecc-life.js';
 import { incarnationByNode, type EccCluster } from '../ecc-cluster.js';
 import type { MapChange } from './map-checker.js';
 
 interface Seen {
-  turns: number;
+  iterations: number;
   served: readonly PartitionSeen[];
 }
 
 export class LeaseChecker {
   private readonly cluster: EccCluster;
   /** The partitions that each incarnation serves, which only an iteration of its main thread can change. */
-  private readonly seen = new WeakMap<EccLife, Seen>();
+  private readonly seen = new WeakMap<EccProcess, Seen>();
   /** The number of the last check in which a partition was served, by group and position. */
   private readonly servedInCheck: number[][] = [];
   private checks = 0;
@@ -32,17 +32,17 @@ export class LeaseChecker {
 
   check(): void {
     if (!this.areReliable || !this.isAnyServedTwice()) return;
-    const answers = new Map<string, EccLife>();
-    for (const life of this.cluster.incarnations) {
-      const served = this.servedBy(life);
+    const answers = new Map<string, EccProcess>();
+    for (const proc of this.cluster.incarnations) {
+      const served = this.servedBy(proc);
       for (const { name, group } of served) {
-        if (!life.leaseHeldFor(group)) continue;
+        if (!proc.leaseHeldFor(group)) continue;
         const other = answers.get(name);
         if (other !== undefined) {
-          const who = `${life.host} and ${other.host} both answer for partition ${name}`;
+          const who = `${proc.host} and ${other.host} both answer for partition ${name}`;
           this.cluster.fail('I4: one node answers reads for a partition', who);
         }
-        answers.set(name, life);
+        answers.set(name, proc);
       }
     }
   }
@@ -51,9 +51,9 @@ export class LeaseChecker {
   private isAnyServedTwice(): boolean {
     const check = ++this.checks;
     let isTwice = false;
-    for (const life of this.cluster.incarnations) {
-      const served = this.servedBy(life);
-      if (served.length > 0) life.adoptGrant();
+    for (const proc of this.cluster.incarnations) {
+      const served = this.servedBy(proc);
+      if (served.length > 0) proc.adoptGrant();
       for (const { group, position } of served) {
         const ofGroup = (this.servedInCheck[group] ??= []);
         isTwice ||= ofGroup[position] === check;
@@ -63,12 +63,12 @@ export class LeaseChecker {
     return isTwice;
   }
 
-  private servedBy(life: EccLife): readonly PartitionSeen[] {
-    const { turns } = life.thread;
-    const seen = this.seen.get(life);
-    if (seen?.turns === turns) return seen.served;
-    const served = life.served();
-    this.seen.set(life, { turns, served });
+  private servedBy(proc: EccProcess): readonly PartitionSeen[] {
+    const { iterations } = proc.thread;
+    const seen = this.seen.get(proc);
+    if (seen?.iterations === iterations) return seen.served;
+    const served = proc.served();
+    this.seen.set(proc, { iterations, served });
     return served;
   }
 
@@ -81,10 +81,10 @@ export class LeaseChecker {
       for (let position = 0; position < after.k; position++) {
         const primary = primaryOf(earlier, position);
         if (primary === undefined || group.inSync.some((member) => sameMember(member, primary))) continue;
-        const life = incarnationByNode(this.cluster, primary);
-        if (life?.leaseHeldFor(group.id) !== true || life.replicas.get(group.id)?.primary(position)?.serving !== true)
+        const proc = incarnationByNode(this.cluster, primary);
+        if (proc?.leaseHeldFor(group.id) !== true || proc.replicas.get(group.id)?.primary(position)?.serving !== true)
           continue;
-        const who = `${life.host} leaves group ${group.id} as primary of ${position}`;
+        const who = `${proc.host} leaves group ${group.id} as primary of ${position}`;
         this.cluster.fail('I4(c): a primary that leaves has no running lease', who);
       }
     }

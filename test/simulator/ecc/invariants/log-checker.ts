@@ -8,7 +8,7 @@ import { inSyncMember, membersOf, sameMember, type GroupMember } from '../../../
 import type { PartitionImage } from '../../../../src/replication/group-image.js';
 import type { DataMessage, LogEntry } from '../../../../src/replication/messages.js';
 import type { PartitionState } from '../../../../src/replication/partition-state.js';
-import type { EccLife, PartitionSeen } from '../ecc-life.js';
+import type { EccProcess, PartitionSeen } from '../ecc-life.js';
 import { incarnationByNode, type EccCluster } from '../ecc-cluster.js';
 
 interface Seen {
@@ -59,10 +59,10 @@ export class LogChecker {
   }
 
   /** Called before a node handles messages. */
-  onDelivery(life: EccLife, messages: readonly DataMessage[]): void {
+  onDelivery(proc: EccProcess, messages: readonly DataMessage[]): void {
     for (const message of messages) {
-      if (message.type !== 'append' || message.epoch !== life.group(message.group)?.epoch) continue;
-      const state = life.state(message.group, message.position);
+      if (message.type !== 'append' || message.epoch !== proc.group(message.group)?.epoch) continue;
+      const state = proc.state(message.group, message.position);
       if (state === undefined) continue;
       for (const entry of message.entries) this.trackOf(state).arrived.set(entry.index, seenAs(entry));
     }
@@ -74,12 +74,12 @@ export class LogChecker {
   }
 
   /** Runs after each event-loop iteration of the node. */
-  check(life: EccLife): void {
-    for (const partition of life.states()) this.checkPartition(life, partition);
+  check(proc: EccProcess): void {
+    for (const partition of proc.states()) this.checkPartition(proc, partition);
   }
 
-  onEnded(life: EccLife): void {
-    for (const { name, state } of life.states()) this.lastWords.set(wordsOf(life.self, name), state.log.lastIndex);
+  onEnded(proc: EccProcess): void {
+    for (const { name, state } of proc.states()) this.lastWords.set(wordsOf(proc.self, name), state.log.lastIndex);
   }
 
   lastCommittedOf(name: string): number {
@@ -112,7 +112,7 @@ export class LogChecker {
     for (const known of [this.committed, this.lastCommitted, this.durable]) known.delete(name);
   }
 
-  private checkPartition(life: EccLife, partition: PartitionSeen): void {
+  private checkPartition(proc: EccProcess, partition: PartitionSeen): void {
     const { state, name, replica, position } = partition;
     const track = this.trackOf(state);
     const { log } = state;
@@ -123,7 +123,7 @@ export class LogChecker {
       const entry = log.entryAt(index);
       const known = entry === undefined ? (track.seen.get(index) ?? track.arrived.get(index)) : seenAs(entry);
       track.seen.delete(index);
-      if (known !== undefined && this.commit(life, name, index, known.digest))
+      if (known !== undefined && this.commit(proc, name, index, known.digest))
         this.onCommitted(partition, known.bytes, index);
     }
     track.appliedIndex = state.appliedIndex;
@@ -134,10 +134,10 @@ export class LogChecker {
       track.seen.set(index, seenAs(entry));
     }
     if (replica.primary(position) !== undefined && state.appliedIndex > before) {
-      this.checkMembers(life, partition);
-      this.checkFormerMembers(life, partition);
+      this.checkMembers(proc, partition);
+      this.checkFormerMembers(proc, partition);
     }
-    this.checkHolds(life, partition, track);
+    this.checkHolds(proc, partition, track);
     track.lastIndex = log.lastIndex;
     track.lastEntry = log.entryAt(log.lastIndex);
     track.committedIndex = this.lastCommitted.get(name) ?? 0;
@@ -156,23 +156,23 @@ export class LogChecker {
   }
 
   /** A member that is in sync has everything that is committed: applied, or in its log as it was committed. */
-  private checkHolds(life: EccLife, { group: id, name, state }: PartitionSeen, { seen }: Track): void {
+  private checkHolds(proc: EccProcess, { group: id, name, state }: PartitionSeen, { seen }: Track): void {
     const group = this.cluster.map.groups[id];
     const entries = this.committed.get(name);
     if (group === undefined || entries === undefined) return;
-    if (inSyncMember(group, life.self.nodeId)?.incarnation !== life.self.incarnation) return;
+    if (inSyncMember(group, proc.self.nodeId)?.incarnation !== proc.self.incarnation) return;
     const last = this.lastCommitted.get(name) ?? 0;
     for (let index = state.appliedIndex + 1; index <= last; index++) {
       const committed = entries.get(index);
       const own = seen.get(index)?.digest;
       if (committed === undefined || own === committed) continue;
-      const what = `${life.host} has ${own} at ${index} of partition ${name}, committed is ${committed}`;
+      const what = `${proc.host} has ${own} at ${index} of partition ${name}, committed is ${committed}`;
       this.cluster.fail('I6: what is committed is in the log of every member', what);
     }
   }
 
   /** Returns whether the entry is seen for the first time. */
-  private commit(life: EccLife, name: string, index: number, entry: string): boolean {
+  private commit(proc: EccProcess, name: string, index: number, entry: string): boolean {
     const entries = this.committed.get(name) ?? new Map<number, string>();
     this.committed.set(name, entries);
     const known = entries.get(index);
@@ -182,41 +182,41 @@ export class LogChecker {
       this.committedAtMs.set(`${name}@${index}`, this.cluster.nowMs);
       this.lastCommitted.set(name, Math.max(index, this.lastCommitted.get(name) ?? 0));
     } else if (known !== entry) {
-      const what = `${life.host} has ${entry} at ${index} of partition ${name}, others ${known}`;
+      const what = `${proc.host} has ${entry} at ${index} of partition ${name}, others ${known}`;
       this.cluster.fail('committed entries never change', what);
     }
     return known === undefined;
   }
 
-  private checkMembers(life: EccLife, { group: id, position, name, state }: PartitionSeen): void {
-    const group = life.group(id);
+  private checkMembers(proc: EccProcess, { group: id, position, name, state }: PartitionSeen): void {
+    const group = proc.group(id);
     const newest = this.cluster.map.groups[id];
     if (group === undefined || newest === undefined) return;
-    for (const member of membersOf(group, life.map.k, position)) {
+    for (const member of membersOf(group, proc.map.k, position)) {
       // A member that has been removed since may have dropped everything.
       const isMember = inSyncMember(newest, member.nodeId)?.incarnation === member.incarnation;
-      if (sameMember(member, life.self) || !isMember) continue;
+      if (sameMember(member, proc.self) || !isMember) continue;
       const last = this.lastIndexOf(member, id, position, name);
       if (last !== undefined && last >= state.appliedIndex) continue;
-      const what = `${life.host} has committed ${state.appliedIndex} of partition ${name}, ${member.nodeId} has ${last}`;
+      const what = `${proc.host} has committed ${state.appliedIndex} of partition ${name}, ${member.nodeId} has ${last}`;
       this.cluster.fail('I6: what is committed is in the log of every member', what);
     }
   }
 
-  private checkFormerMembers(life: EccLife, { group: id, position, name, state }: PartitionSeen): void {
+  private checkFormerMembers(proc: EccProcess, { group: id, position, name, state }: PartitionSeen): void {
     for (const member of this.cluster.map.groups[id]?.former ?? []) {
       // A former member of another partition of the group has no log of this one.
       const last = this.lastIndexOf(member, id, position, name) ?? Infinity;
       if (last >= state.appliedIndex) continue;
-      const what = `${life.host} has committed ${state.appliedIndex} of partition ${name}, ${member.nodeId} has ${last}`;
+      const what = `${proc.host} has committed ${state.appliedIndex} of partition ${name}, ${member.nodeId} has ${last}`;
       this.cluster.fail('I35: a former member has everything that is committed', what);
     }
   }
 
   private lastIndexOf(member: GroupMember, group: number, position: number, name: string): number | undefined {
-    const life = incarnationByNode(this.cluster, member);
-    if (life === undefined) return this.lastWords.get(wordsOf(member, name));
-    return life.state(group, position)?.log.lastIndex;
+    const proc = incarnationByNode(this.cluster, member);
+    if (proc === undefined) return this.lastWords.get(wordsOf(member, name));
+    return proc.state(group, position)?.log.lastIndex;
   }
 
   private trackOf(state: PartitionState): Track {

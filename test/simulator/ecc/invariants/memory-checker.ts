@@ -8,7 +8,7 @@ import { IndexCursor } from '../../../../src/store/index/hash-index.js';
 import { offsetOf, segmentOf } from '../../../../src/store/segments/layout.js';
 import { RecordView } from '../../../../src/store/segments/record.js';
 import { SEGMENT_OBJECT_BYTES } from '../../../../src/store/segments/segment.js';
-import type { EccLife } from '../ecc-life.js';
+import type { EccProcess } from '../ecc-life.js';
 import type { EccCluster } from '../ecc-cluster.js';
 
 const LOWEST_TAG = -(2 ** 31);
@@ -27,11 +27,11 @@ export class MemoryChecker {
     return this.looked;
   }
 
-  check(life: EccLife): void {
+  check(proc: EccProcess): void {
     let blockBytes = 0;
-    for (const { parity } of life.replicas.values()) blockBytes += parity?.heldBytes ?? 0;
-    const held = [...life.replicas].flatMap(([group, replica]) => [
-      ...Array.from({ length: life.map.k }, (_, position) => ({
+    for (const { parity } of proc.replicas.values()) blockBytes += parity?.heldBytes ?? 0;
+    const held = [...proc.replicas].flatMap(([group, replica]) => [
+      ...Array.from({ length: proc.map.k }, (_, position) => ({
         name: `${group}.${position}`,
         state: replica.state(position),
       })),
@@ -40,16 +40,16 @@ export class MemoryChecker {
     for (const { name, state } of held) {
       if (state === undefined) continue;
       for (const segment of state.store.table.all()) blockBytes += segment.heldBytes;
-      this.checkTable(life, name, state.store);
-      this.checkIndex(life, name, state.store);
+      this.checkTable(proc, name, state.store);
+      this.checkIndex(proc, name, state.store);
       this.looked++;
     }
     // Retained segments are in the pool, but in no replica.
-    const pool = life.restoredImages.isSettled ? life.memory?.pool : undefined;
-    if (pool !== undefined) this.expect(life, 'blocks of the pool', pool.blockBytes - pool.lingeringBytes, blockBytes);
+    const pool = proc.restoredImages.isSettled ? proc.memory?.pool : undefined;
+    if (pool !== undefined) this.expect(proc, 'blocks of the pool', pool.blockBytes - pool.lingeringBytes, blockBytes);
   }
 
-  private checkTable(life: EccLife, name: string, { table }: PartitionStore): void {
+  private checkTable(proc: EccProcess, name: string, { table }: PartitionStore): void {
     const sums = {
       liveBytes: 0,
       chargedBytes: 0,
@@ -77,12 +77,12 @@ export class MemoryChecker {
       'openGrowthBytes',
     ] as const;
     for (const field of fields) {
-      this.expect(life, `${field} of partition ${name}`, table[field], sums[field]);
+      this.expect(proc, `${field} of partition ${name}`, table[field], sums[field]);
     }
   }
 
   /** Checks that every index entry is a record, and that those of a resident segment add up to its live bytes. */
-  private checkIndex(life: EccLife, name: string, store: PartitionStore): void {
+  private checkIndex(proc: EccProcess, name: string, store: PartitionStore): void {
     const { index, table } = store;
     const liveBytes = new Map<number, number>();
     let entries = 0;
@@ -95,16 +95,16 @@ export class MemoryChecker {
       this.view.read(segment.bytes, offsetOf(cursor.location));
       liveBytes.set(segment.number, (liveBytes.get(segment.number) ?? 0) + this.view.sizeBytes);
     }
-    this.expect(life, `entries of partition ${name}`, index.size, entries);
+    this.expect(proc, `entries of partition ${name}`, index.size, entries);
     for (const segment of table.all()) {
       if (!segment.isRaw) continue;
       const what = `live bytes in segment ${segment.number} of partition ${name}`;
-      this.expect(life, what, segment.liveBytes, liveBytes.get(segment.number) ?? 0);
+      this.expect(proc, what, segment.liveBytes, liveBytes.get(segment.number) ?? 0);
     }
   }
 
-  private expect({ host }: EccLife, what: string, told: number, counted: number): void {
-    if (told === counted) return;
-    this.cluster.fail('memory is accounted for exactly', `${host}, ${what}: told ${told}, counted ${counted}`);
+  private expect({ host }: EccProcess, what: string, reported: number, counted: number): void {
+    if (reported === counted) return;
+    this.cluster.fail('memory is accounted for exactly', `${host}, ${what}: told ${reported}, counted ${counted}`);
   }
 }

@@ -5,7 +5,7 @@
 import type { ErasureCodec } from '../../../../src/erasure/erasure-codec.js';
 import type { ParityShards } from '../../../../src/replication/parity-shards.js';
 import type { SegmentLayout } from '../../../../src/store/segments/layout.js';
-import type { EccLife } from '../ecc-life.js';
+import type { EccProcess } from '../ecc-life.js';
 import type { EccCluster } from '../ecc-cluster.js';
 import type { Flips } from '../flips.js';
 import type { SealedSegments } from './sealed-segments.js';
@@ -48,27 +48,27 @@ export class ParityChecker {
     return this.shards;
   }
 
-  check(life: EccLife): void {
-    for (const [group, { parity }] of life.replicas) {
+  check(proc: EccProcess): void {
+    for (const [group, { parity }] of proc.replicas) {
       if (parity === undefined) continue;
       let looked = this.looked.get(parity);
       if (looked === undefined) this.looked.set(parity, (looked = { contributions: new Map(), progress: '', atMs: 0 }));
       const isDue = this.cluster.nowMs >= looked.atMs + RECHECK_MS;
-      const progress = progressOf(life, group, parity);
+      const progress = progressOf(proc, group, parity);
       if (!isDue && progress === looked.progress) continue;
       looked.progress = progress;
       if (isDue) looked.atMs = this.cluster.nowMs;
-      for (const number of stripesOf(parity, life.map.k)) {
+      for (const number of stripesOf(parity, proc.map.k)) {
         const contributions = JSON.stringify(parity.contributions(number));
         if (!isDue && looked.contributions.get(number) === contributions) continue;
         looked.contributions.set(number, contributions);
-        this.checkShard(life, group, parity, number);
+        this.checkShard(proc, group, parity, number);
       }
       this.flips.forgetGone(parity);
     }
   }
 
-  private checkShard({ host, map }: EccLife, group: number, parity: ParityShards, number: number): void {
+  private checkShard({ host, map }: EccProcess, group: number, parity: ParityShards, number: number): void {
     const sizeBytes = this.layout.sizeBytes(number);
     const blank = (): Uint8Array => new Uint8Array(sizeBytes);
     const data = Array.from({ length: map.k }, blank);
@@ -94,15 +94,15 @@ export class ParityChecker {
   private isRight(parity: ParityShards, number: number, shard: Uint8Array, expected: Uint8Array): boolean {
     const flip = this.flips.of(parity, number);
     if (flip !== undefined) {
-      if (equal(shard, expected)) this.flips.onMended(flip);
+      if (equal(shard, expected)) this.flips.onRepaired(flip);
       else expected[flip.at] = (expected[flip.at] ?? 0) ^ flip.mask;
     }
     return equal(shard, expected);
   }
 }
 
-function progressOf(life: EccLife, group: number, parity: ParityShards): string {
-  const applied = Array.from({ length: life.map.k }, (_, position) => life.state(group, position)?.appliedIndex);
+function progressOf(proc: EccProcess, group: number, parity: ParityShards): string {
+  const applied = Array.from({ length: proc.map.k }, (_, position) => proc.state(group, position)?.appliedIndex);
   return `${applied.join()} ${parity.owed().length}`;
 }
 

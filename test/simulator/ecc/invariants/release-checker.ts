@@ -6,7 +6,7 @@
 import { inSyncMember, membersOf, sameMember } from '../../../../src/cluster/map/cluster-map.js';
 import { visitEntry } from '../../../../src/replication/entry-codec.js';
 import type { PartitionState } from '../../../../src/replication/partition-state.js';
-import type { EccLife, PartitionSeen } from '../ecc-life.js';
+import type { EccProcess, PartitionSeen } from '../ecc-life.js';
 import { incarnationByNode, type EccCluster } from '../ecc-cluster.js';
 
 interface Releasing {
@@ -31,15 +31,15 @@ export class ReleaseChecker {
   }
 
   /** Runs after each event-loop iteration of the node. */
-  check(life: EccLife): void {
-    for (const partition of life.states()) {
+  check(proc: EccProcess): void {
+    for (const partition of proc.states()) {
       const { replica, position, state } = partition;
       if (replica.primary(position) === undefined) this.releasing.delete(state);
-      else this.checkPrimary(life, partition);
+      else this.checkPrimary(proc, partition);
     }
   }
 
-  private checkPrimary(life: EccLife, partition: PartitionSeen): void {
+  private checkPrimary(proc: EccProcess, partition: PartitionSeen): void {
     const { state } = partition;
     const { table } = state.store;
     const known = this.releasing.get(state) ?? new Map<number, Releasing>();
@@ -48,7 +48,7 @@ export class ReleaseChecker {
       if (segment?.state === 'releasing' && segment.serial === serial) continue;
       known.delete(number);
       const isTakenBack = segment?.state === 'sealed' && segment.serial === serial;
-      if (!isTakenBack) this.onFreed(life, partition, number, index);
+      if (!isTakenBack) this.onFreed(proc, partition, number, index);
     }
     for (const { number, serial, state: phase } of table.all()) {
       if (phase !== 'releasing' || known.has(number)) continue;
@@ -58,18 +58,18 @@ export class ReleaseChecker {
     this.releasing.set(state, known);
   }
 
-  private onFreed(life: EccLife, { group: id, position, name }: PartitionSeen, number: number, index: number): void {
+  private onFreed(proc: EccProcess, { group: id, position, name }: PartitionSeen, number: number, index: number): void {
     this.freed++;
-    const group = life.group(id);
+    const group = proc.group(id);
     const newest = this.cluster.map.groups[id];
     if (group === undefined || newest === undefined) return;
-    for (const member of membersOf(group, life.map.k, position)) {
-      if (sameMember(member, life.self)) continue;
+    for (const member of membersOf(group, proc.map.k, position)) {
+      if (sameMember(member, proc.self)) continue;
       // A removed or dead member holds nothing that may be used.
       if (inSyncMember(newest, member.nodeId)?.incarnation !== member.incarnation) continue;
       const applied = incarnationByNode(this.cluster, member)?.state(id, position)?.appliedIndex;
       if (applied === undefined || applied >= index) continue;
-      const what = `${life.host} has freed segment ${number} of partition ${name}, released at ${index}`;
+      const what = `${proc.host} has freed segment ${number} of partition ${name}, released at ${index}`;
       this.cluster.fail('I9: freed when every member has applied it', `${what}; ${member.nodeId} is at ${applied}`);
     }
   }

@@ -7,7 +7,7 @@ import { visitEntry } from '../../../../src/replication/entry-codec.js';
 import type { PartitionState } from '../../../../src/replication/partition-state.js';
 import { hashBytes } from '../../../../src/store/segments/byte-hash.js';
 import { type Location, offsetOf, segmentOf } from '../../../../src/store/segments/layout.js';
-import type { EccLife } from '../ecc-life.js';
+import type { EccProcess } from '../ecc-life.js';
 
 interface Placed {
   readonly offset: number;
@@ -25,8 +25,8 @@ export class SealedSegments {
   }
 
   /** Runs after each event-loop iteration of the node, when a primary still has the bytes that it has sealed. */
-  look(life: EccLife): void {
-    for (const { name, replica, position, state } of life.states()) {
+  check(proc: EccProcess): void {
+    for (const { name, replica, position, state } of proc.states()) {
       if (replica.primary(position) === undefined) continue;
       if (this.lastIndexSeen.get(state) === state.log.lastIndex) continue;
       this.lastIndexSeen.set(state, state.log.lastIndex);

@@ -5,7 +5,7 @@
  */
 import { hashOfPartition } from '../../../../src/store/snapshot/state-hash.js';
 import type { PartitionState } from '../../../../src/replication/partition-state.js';
-import type { EccLife, PartitionSeen } from '../ecc-life.js';
+import type { EccProcess, PartitionSeen } from '../ecc-life.js';
 import type { EccCluster } from '../ecc-cluster.js';
 
 /** Without a learner, states are compared at every multiple of this index. */
@@ -35,19 +35,19 @@ export class StateChecker {
     return this.compared;
   }
 
-  check(life: EccLife): void {
-    for (const partition of life.states()) {
+  check(proc: EccProcess): void {
+    for (const partition of proc.states()) {
       const { state } = partition;
       if (this.lastChecked.get(state) === state.appliedIndex || !isComparable(partition)) continue;
       this.lastChecked.set(state, state.appliedIndex);
       const isDue = state.appliedIndex % HASH_EVERY === 0 || this.isWatched(partition.group);
-      if (isDue) this.compare(life, partition);
+      if (isDue) this.compare(proc, partition);
     }
   }
 
   /** Whether every state is compared, at any index. */
-  checkAll(life: EccLife): void {
-    for (const partition of life.states()) if (isComparable(partition)) this.compare(life, partition);
+  checkAll(proc: EccProcess): void {
+    for (const partition of proc.states()) if (isComparable(partition)) this.compare(proc, partition);
   }
 
   /** Forgets the states of undone entries, whose indexes will be reused. */
@@ -57,7 +57,7 @@ export class StateChecker {
     }
   }
 
-  private compare({ host }: EccLife, { name, position, state, replica }: PartitionSeen): void {
+  private compare({ host }: EccProcess, { name, position, state, replica }: PartitionSeen): void {
     const place = `${name}@${state.appliedIndex}`;
     const hash = [hashOfPartition(state.store), ...[...state.notes.all.keys()].sort()].join(' ');
     const known = this.known.get(place);
