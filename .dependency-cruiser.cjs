@@ -1,49 +1,61 @@
 /**
- * The direction of imports (docs/internals/architecture.md):
- * base <- pure modules <- inner modules <- outer modules <- node <- cli; client and bench stand beside node.
+ * The direction of imports (docs/internals/architecture.md). A module is a folder of src/ without the modules inside it,
+ * and may import only modules that are listed before it, so no cycle between them can be allowed by mistake.
  */
-const pure = 'raft|erasure|compression|types|store|cluster|replication|recovery|compat/features|compat/cluster';
-/** They reach the world through ports only, so that the simulator runs them. */
-const inner = `base|${pure}|actors|service|reports|compat`;
-const outer = 'redis|grpc|http|links|net|lua|security|disk|threads|metrics|system';
+const core = ['raft', 'erasure', 'compression', 'store', 'types', 'cluster', 'replication', 'recovery'].map(
+  (name) => `core/${name}`,
+);
+/** These reach the world only through injected interfaces, so that the simulator can run them. */
+const inner = [...core, 'service/reports', 'service', 'service/compat', 'actors'];
+const platform = ['platform/system', 'platform/metrics', 'platform/threads', 'platform/disk'];
+const links = ['net/security', 'net/link', 'net/protocols'];
+const outer = [...platform, ...links, 'net/grpc', 'net/http', 'redis'];
+const forClients = ['core/cluster', 'core/compression', 'platform/system', 'net/security', 'net/grpc'];
 
-/** Everything that a module may import from src/, itself included. Pure modules name their pure neighbours one by one. */
+/** What each module may import from src/, beside itself and `base`. */
 const mayImport = {
-  base: 'base',
-  raft: 'base|raft',
-  erasure: 'base|erasure',
-  compression: 'base|compression',
-  types: 'base|types|store',
-  store: 'base|store|erasure|compression',
-  cluster: 'base|cluster|raft|compat/features|compat/cluster',
-  'compat/features': 'base',
-  'compat/cluster': 'base|cluster|compat/features|compat/cluster',
-  replication: 'base|replication|store|erasure|cluster|compression',
-  recovery: 'base|recovery|cluster|store|erasure',
-  actors: inner,
-  service: inner,
-  reports: inner,
-  compat: inner,
-  lua: 'base|lua',
-  system: `${inner}|system`,
-  metrics: `${inner}|metrics`,
-  threads: `${inner}|threads`,
-  disk: `${inner}|disk`,
-  security: `${inner}|security`,
-  net: `${inner}|net|security|system`,
-  links: `${inner}|links|net|security|system`,
-  grpc: `${inner}|grpc|links|net|security|system`,
-  http: `${inner}|http|links|net|security`,
-  redis: `${inner}|redis|lua|links|net|security`,
-  client: 'base|cluster|compression|store|service|grpc|links|net|security|system|client',
-  bench: 'base|cluster|compression|reports|grpc|http|security|system|client|bench',
-  node: `${inner}|${outer}|node`,
-  page: 'base|reports|bench|page',
-  cli: `${inner}|${outer}|node|client|bench|cli`,
+  base: [],
+  'core/raft': [],
+  'core/erasure': [],
+  'core/compression': [],
+  'core/store': ['core/erasure', 'core/compression'],
+  'core/types': ['core/store'],
+  'core/cluster': ['core/raft'],
+  'core/replication': ['core/store', 'core/erasure', 'core/cluster', 'core/compression'],
+  'core/recovery': ['core/cluster', 'core/store', 'core/erasure'],
+  'service/reports': core,
+  service: [...core, 'service/reports'],
+  'service/compat': [...core, 'service'],
+  actors: [...core, 'service/reports', 'service', 'service/compat'],
+  ...Object.fromEntries(platform.map((name) => [name, inner])),
+  'net/security': inner,
+  'net/link': [...inner, 'platform/system', 'net/security'],
+  'net/protocols': [...inner, 'platform/system', 'net/security', 'net/link'],
+  'net/grpc': [...inner, 'platform/system', ...links],
+  'net/http': [...inner, ...links],
+  'redis/lua': [],
+  redis: [...inner, ...links, 'redis/lua'],
+  client: [...forClients, 'core/store', 'service', 'net/link', 'net/protocols'],
+  bench: [...forClients, 'service/reports', 'net/http', 'client'],
+  node: [...inner, ...outer],
+  web: ['service/reports', 'service', 'bench'],
+  cli: [...inner, ...outer, 'node', 'client', 'bench'],
 };
 
-/** A module is a folder or a single file. */
-const within = (modules) => `^src/(${modules})(/|\\.ts$)`;
+const modules = Object.keys(mayImport);
+for (const [i, name] of modules.entries()) {
+  const later = mayImport[name].find((other) => !modules.slice(0, i).includes(other));
+  if (later !== undefined) throw new Error(`${name} may not import ${later}, which is not listed before it`);
+}
+
+/** Returns a pattern for the files of these modules. */
+function within(names) {
+  const patterns = names.map((name) => {
+    const nested = modules.filter((other) => other.startsWith(`${name}/`));
+    return `${nested.map((other) => `(?!${other}/)`).join('')}${name}/`;
+  });
+  return `^src/(${patterns.join('|')})`;
+}
 
 module.exports = {
   forbidden: [
@@ -57,33 +69,39 @@ module.exports = {
         path: '^src/',
         pathNot: [
           '^src/cli/commands/',
-          '^src/page/(cluster|report)\\.ts$',
+          '^src/web/(cluster|report)\\.ts$',
           '^src/index\\.ts$',
-          '^src/grpc/generated/',
+          '^src/net/grpc/generated/',
           '\\.d\\.ts$',
         ],
       },
       to: {},
     },
-    ...Object.entries(mayImport).map(([folder, allowed]) => ({
-      name: `direction-of-${folder.replace('/', '-')}`,
+    {
+      name: 'every-file-is-in-a-module',
       severity: 'error',
-      from: { path: within(folder) },
-      to: { path: '^src/', pathNot: within(allowed) },
+      from: { path: '^src/(?!index\\.ts$)', pathNot: within(modules) },
+      to: {},
+    },
+    ...Object.entries(mayImport).map(([name, allowed]) => ({
+      name: `direction-of-${name.replace('/', '-')}`,
+      severity: 'error',
+      from: { path: within([name]) },
+      to: { path: '^src/', pathNot: within(['base', name, ...allowed]) },
     })),
     {
       name: 'pure-modules-import-no-packages',
       severity: 'error',
       comment: 'base and the pure modules run anywhere, the simulator included: no node: modules and no packages.',
-      from: { path: within(`base|${pure}`) },
+      from: { path: within(['base', ...core]) },
       to: { dependencyTypes: ['core', 'npm', 'npm-dev', 'npm-optional', 'npm-peer', 'npm-no-pkg', 'npm-unknown'] },
     },
     {
       name: 'generated-code-stays-in-grpc',
       severity: 'error',
       comment: 'Only grpc/ touches generated types.',
-      from: { path: '^src/', pathNot: '^src/grpc/' },
-      to: { path: '^src/grpc/generated/' },
+      from: { path: '^src/', pathNot: '^src/net/grpc/' },
+      to: { path: '^src/net/grpc/generated/' },
     },
     {
       name: 'fallbacks-have-one-entry-point',
@@ -99,7 +117,7 @@ module.exports = {
       severity: 'error',
       comment:
         'Clients of other systems are loaded only by comparison benchmarks, and their absence is explained. What pages need is bundled.',
-      from: { path: '^src/', pathNot: '^src/(bench/rivals|page)/' },
+      from: { path: '^src/', pathNot: '^src/(bench/rivals|web)/' },
       to: { dependencyTypes: ['npm-dev'], dependencyTypesNot: ['type-only'], pathNot: 'node_modules/@types/' },
     },
   ],

@@ -7,7 +7,7 @@
  *     npm test -- --all [--shard I/N]       every file and seed, or one of N parts of about equal duration
  *     npm test -- --all --record            also updates test/durations.json
  *     npm test -- --only lint,types         some steps
- *     npm test -- --only tests test/raft    some tests, with all their seeds; further arguments go to Vitest
+ *     npm test -- --only tests test/core/raft    some tests, with all their seeds; further arguments go to Vitest
  */
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
@@ -67,7 +67,7 @@ const STATIC_STEPS = {
       takes: /\.([cm]?js|ts)$/,
     }),
   types: async () => {
-    for (const project of ['test', 'src/page']) {
+    for (const project of ['test', 'src/web']) {
       await check(COMPILER, '-p', `${project}/tsconfig.json`, '--pretty', 'false');
     }
   },

@@ -2,7 +2,7 @@
 version: v2
 plugins:
   - local: protoc-gen-ts_proto
-    out: src/grpc/generated
+    out: src/net/grpc/generated
     strategy: all
     opt:
       # Not "grpc-js": its serializers copy every encoded message once more (grpc/service-definition.ts).

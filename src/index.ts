@@ -17,5 +17,5 @@ export type { BytesKeys, ScanItem, ScanOptions } from './client/scan.js';
 export type { SeenState, Transaction } from './client/transaction.js';
 export { DcacheError, ERRORS, type ErrorCode, type Outcome } from './base/errors.js';
 export { startNode, type StartedNode } from './node/start-node.js';
-export type { NodeOptions } from './node/node-options.js';
+export type { NodeOptions } from './node/config/node-options.js';
 export type { NodeListener } from './node/node-listener.js';

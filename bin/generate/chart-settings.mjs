@@ -5,12 +5,12 @@ const PLACEHOLDERS = { BYTES: SIZE, TIME: '(\\d+(\\.\\d+)? ?[a-z]+ ?)+' };
 
 /** @param compiled Imports a module of dist/. */
 export async function renderChartSettings(compiled) {
-  const { SETTINGS, flagOf } = await compiled('node/settings.js');
-  const { resolveConfig } = await compiled('node/config.js');
-  const { minMemoryBytes } = await compiled('node/ecc-config.js');
-  const { checkCode } = await compiled('cluster/code-layout.js');
+  const { SETTINGS, flagOf } = await compiled('node/config/settings.js');
+  const { resolveConfig } = await compiled('node/config/config.js');
+  const { minMemoryBytes } = await compiled('node/config/ecc-config.js');
+  const { checkCode } = await compiled('core/cluster/code-layout.js');
   const { LIMITS } = await compiled('base/limits.js');
-  const { REDIS_POLICY_NAMES } = await compiled('store/reclaim/eviction-policy.js');
+  const { REDIS_POLICY_NAMES } = await compiled('core/store/reclaim/eviction-policy.js');
   const choices = {
     eviction: [...new Set(Object.entries(REDIS_POLICY_NAMES).flat())],
     logLevel: ['debug', 'info', 'warn', 'error', 'fatal'],

@@ -8,7 +8,7 @@ import { delimiter, join, sep } from 'node:path';
 import { ROOT, filesUnder } from '../tooling/files.mjs';
 import { ToolError, installedTool, runCaptured } from '../tooling/run.mjs';
 
-export const GENERATED_FOLDER = 'src/grpc/generated';
+export const GENERATED_FOLDER = 'src/net/grpc/generated';
 
 export const protoFiles = () => filesUnder('proto', (path) => path.endsWith('.proto'));
 

@@ -21,21 +21,23 @@ const entries = () => [
   ...filesUnder('dist/cli/hooks', (path) => path.endsWith('.js')),
   'dist/node/control-thread.js',
   'dist/node/log-thread.js',
-  'dist/threads/codec-pool/worker.js',
-  'dist/threads/dictionary-trainer/worker.js',
+  'dist/platform/threads/codec-pool/worker.js',
+  'dist/platform/threads/dictionary-trainer/worker.js',
 ];
 
 /**
- * Nodes of releases 0.1.0 and 0.2.0 load their threads lazily from this directory, even after their package has been
- * replaced by this one.
+ * Nodes of earlier releases start their threads from these folders on demand, also after their package has been replaced
+ * by this one: 0.1.0 and 0.2.0 from the first, 0.3.0 and 0.4.0 from the second.
  */
-const EARLIER_THREADS = 'adapters';
+const EARLIER_THREADS = ['adapters', 'threads'];
 
 function keepEarlierThreads() {
-  for (const name of ['codec-pool', 'dictionary-trainer']) {
-    const folder = join(ROOT, FOLDER, EARLIER_THREADS, name);
-    mkdirSync(folder, { recursive: true });
-    writeFileSync(join(folder, 'worker.js'), `export { default } from '../../threads/${name}/worker.js';\n`);
+  for (const earlier of EARLIER_THREADS) {
+    for (const name of ['codec-pool', 'dictionary-trainer']) {
+      const folder = join(ROOT, FOLDER, earlier, name);
+      mkdirSync(folder, { recursive: true });
+      writeFileSync(join(folder, 'worker.js'), `export { default } from '../../platform/threads/${name}/worker.js';\n`);
+    }
   }
 }
 

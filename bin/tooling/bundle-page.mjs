@@ -6,11 +6,11 @@ import { join } from 'node:path';
 import { ROOT } from './files.mjs';
 import { ToolError } from './run.mjs';
 
-const PAGES = ['cluster', 'report'].flatMap((name) => [`src/page/${name}.ts`, `src/page/${name}.css`]);
+const PAGES = ['cluster', 'report'].flatMap((name) => [`src/web/${name}.ts`, `src/web/${name}.css`]);
 
 /** Must run after bundle/ has been rebuilt. */
 export async function bundlePage() {
-  if (!existsSync(join(ROOT, 'src/page'))) return;
+  if (!existsSync(join(ROOT, 'src/web'))) return;
   const esbuild = await import('esbuild');
   try {
     await esbuild.build({
@@ -22,11 +22,11 @@ export async function bundlePage() {
       format: 'iife',
       platform: 'browser',
       target: ['chrome109', 'firefox115', 'safari16.4'],
-      tsconfig: 'src/page/tsconfig.json',
+      tsconfig: 'src/web/tsconfig.json',
       logLevel: 'warning',
     });
   } catch (error) {
-    if (error instanceof Error && 'errors' in error) throw new ToolError('src/page cannot be bundled.');
+    if (error instanceof Error && 'errors' in error) throw new ToolError('src/web cannot be bundled.');
     throw error;
   }
 }

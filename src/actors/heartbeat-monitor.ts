@@ -15,23 +15,23 @@
  */
 import type { NodeId } from '../base/ids.js';
 import type { LogFields, Logger } from '../base/log.js';
-import type { ClusterMap } from '../cluster/map/cluster-map.js';
-import { GROUPS_PER_NODE } from '../cluster/default-layout.js';
-import { planDictionaryDrop, type Dictionaries } from '../cluster/dictionaries/dictionaries.js';
-import { encodeDictionaryCommand } from '../cluster/dictionaries/dictionary-codec.js';
-import type { Heartbeat, HeartbeatReply } from '../cluster/leases/heartbeat.js';
-import { encodeMapCommand } from '../cluster/map/map-codec.js';
-import type { MapCommand } from '../cluster/map/map-commands.js';
-import { NodeObserver } from '../cluster/map/node-observer.js';
-import type { ReadState } from '../raft/ready.js';
+import type { Scheduler } from '../base/scheduling/scheduler.js';
+import { GROUPS_PER_NODE } from '../core/cluster/default-layout.js';
+import { planDictionaryDrop, type Dictionaries } from '../core/cluster/dictionaries/dictionaries.js';
+import { encodeDictionaryCommand } from '../core/cluster/dictionaries/dictionary-codec.js';
+import type { Heartbeat, HeartbeatReply } from '../core/cluster/leases/heartbeat.js';
+import type { ClusterMap } from '../core/cluster/map/cluster-map.js';
+import { encodeMapCommand } from '../core/cluster/map/map-codec.js';
+import type { MapCommand } from '../core/cluster/map/map-commands.js';
+import { NodeObserver } from '../core/cluster/map/node-observer.js';
+import type { WorkerLocations } from '../core/cluster/membership/machines.js';
+import type { ReadState } from '../core/raft/ready.js';
 import { CompanionTimer } from './control/companion-timer.js';
 import type { EccOptions } from './control/control-options.js';
 import { DataLosses } from './control/ecc/data-losses.js';
-import type { WorkerLocations } from '../cluster/membership/machines.js';
 import { NodeDrains } from './control/membership/node-drains.js';
 import { encodeContactContext, sequenceOfContactContext } from './control/raft/read-context.js';
 import type { RaftStateMachine } from './raft-state-machine.js';
-import type { Scheduler } from './runtime/scheduler.js';
 
 export interface HeartbeatMonitorDeps {
   readonly ecc: EccOptions;

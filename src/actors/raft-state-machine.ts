@@ -12,8 +12,10 @@
 import { assert } from '../base/assert.js';
 import { DcacheError } from '../base/errors.js';
 import type { Logger } from '../base/log.js';
-import { decodeConfChange, type ConfChangeV2 } from '../raft/conf-change.js';
-import type { RaftConfig } from '../raft/config.js';
+import type { Scheduler } from '../base/scheduling/scheduler.js';
+import { decodeConfChange, type ConfChangeV2 } from '../core/raft/conf-change.js';
+import type { RaftConfig } from '../core/raft/config.js';
+import type { RaftLog } from '../core/raft/log-store.js';
 import type {
   PeerMessage,
   ProposalResult,
@@ -21,13 +23,11 @@ import type {
   StorageAppend,
   StorageApply,
   StorageApplyResponse,
-} from '../raft/messages.js';
-import { RawNode } from '../raft/raw-node.js';
-import type { RaftLog } from '../raft/log-store.js';
-import type { ReadState, Ready, SoftState } from '../raft/ready.js';
-import type { NodeStatus } from '../raft/status.js';
-import type { ConfState, Entry, Snapshot } from '../raft/types.js';
-import type { Scheduler } from './runtime/scheduler.js';
+} from '../core/raft/messages.js';
+import { RawNode } from '../core/raft/raw-node.js';
+import type { ReadState, Ready, SoftState } from '../core/raft/ready.js';
+import type { NodeStatus } from '../core/raft/status.js';
+import type { ConfState, Entry, Snapshot } from '../core/raft/types.js';
 import { CommitNotices } from './control/raft/commit-notices.js';
 import { SpareFollowers } from './control/raft/spare-followers.js';
 

@@ -10,11 +10,11 @@
  * repairs that store in place, since a copy would double the memory.
  */
 import type { DcacheError } from '../base/errors.js';
+import { featuresOf } from '../base/features.js';
 import { errorFields } from '../base/log.js';
-import { sameMember, type Group, type GroupMember } from '../cluster/map/cluster-map.js';
-import { featuresOf } from '../compat/features.js';
-import type { ShardReply } from '../replication/messages.js';
-import type { Segment } from '../store/segments/segment.js';
+import { sameMember, type Group, type GroupMember } from '../core/cluster/map/cluster-map.js';
+import type { ShardReply } from '../core/replication/messages.js';
+import type { Segment } from '../core/store/segments/segment.js';
 import type { GroupDeps } from './ecc/group-deps.js';
 import type { Rebuilder, RecordHold } from './ecc/ports.js';
 import type { PrimaryPartition, Replica } from './ecc/replica.js';
@@ -27,8 +27,8 @@ import { RecordCache } from './recovery/record-cache.js';
 import { RecordReads } from './recovery/record-reads.js';
 import type { ScrubbedGroup } from './recovery/scrubber.js';
 import { SegmentSolver } from './recovery/segment-solver.js';
-import { StripeCheck } from './recovery/stripe-check.js';
 import { ShardFetcher } from './recovery/shard-fetcher.js';
+import { StripeCheck } from './recovery/stripe-check.js';
 
 export interface LocalPrimaries {
   /** Returns the partition, or undefined if this node is not its primary. */

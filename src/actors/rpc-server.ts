@@ -1,31 +1,32 @@
 /**
  * The RPC server validates, times and counts client requests of every protocol, and has the shard store execute them.
  * The listeners (grpc, redis, links/forwarding) only translate. It keeps no state of a request between calls;
- * per-connection state is in redis/exec/ordered-requests.ts.
+ * per-connection state is in exec/ordering/ordered-requests.ts.
  *
  * Inputs: KvRequests and topology updates. Outputs: a KvAnswer to each caller, and the requests to execute to the shard
  * store (as KvPlane).
  */
 import { asDcacheError, DcacheError } from '../base/errors.js';
+import { appliedVersion, type Feature, type Features, featuresOf } from '../base/features.js';
 import { LIMITS } from '../base/limits.js';
 import type { Metrics } from '../base/metrics.js';
-import { slotOf } from '../cluster/slots.js';
-import { appliedVersion, type Feature, type Features, featuresOf } from '../compat/features.js';
-import { fromPortable, toPortable } from '../compat/portable-collections.js';
-import { VersionGate } from '../compat/version-gate.js';
-import { Activity } from '../reports/activity/activity.js';
-import { RequestCounts } from '../reports/activity/request-counts.js';
+import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
+import { slotOf } from '../core/cluster/slots.js';
+import { type MarkedCounts, NONE_MARKED, sumOfCounts } from '../core/store/databases.js';
+import { checkRequest } from '../core/store/operations/commands.js';
+import { checkValueBytes } from '../core/store/request-checks.js';
+import type { Caller, GetReply, GetRequest, KvRequest, ScanEntry } from '../core/store/requests.js';
+import type { ScanReply } from '../core/store/scan/scan-page.js';
+import { type FastRequest, isScripted } from '../core/store/scripts.js';
 import { Access, notCaughtUp, type AuthContext } from '../service/access.js';
 import { answerTo, type KvAnswer } from '../service/ask.js';
+import { fromPortable, toPortable } from '../service/compat/portable-collections.js';
+import { VersionGate } from '../service/compat/version-gate.js';
 import { type NumberedPage, numberedScan, numberedScanOf } from '../service/numbered-scan.js';
+import { Activity } from '../service/reports/activity/activity.js';
+import { RequestCounts } from '../service/reports/activity/request-counts.js';
 import { openCursor, sealCursor } from '../service/sealed-cursor.js';
 import type { TopologyUpdates } from '../service/topology.js';
-import { checkRequest } from '../store/commands/commands.js';
-import { type MarkedCounts, NONE_MARKED, sumOfCounts } from '../store/databases.js';
-import { checkValueBytes } from '../store/request-checks.js';
-import type { Caller, GetReply, GetRequest, KvRequest, ScanEntry } from '../store/requests.js';
-import type { ScanReply } from '../store/scan/scan-page.js';
-import { type FastRequest, isScripted } from '../store/scripts.js';
 import type { DataPlane } from './data/data-plane.js';
 import {
   FIRST_PAUSE_MS,
@@ -35,7 +36,6 @@ import {
   LONGEST_PAUSE_MS,
 } from './data/request-retries.js';
 import { WorkingMemory } from './data/working-memory.js';
-import { eventLoopScheduler } from './runtime/scheduler.js';
 
 /** The executor of requests: the shard store, or its counterpart in raft mode. */
 export interface KvPlane extends Pick<
@@ -78,7 +78,7 @@ export class RpcServer {
    * snapshot.
    */
   publishedVersion = 0;
-  /** Why the network keeps this node from serving, if it does. The node sets it (node/client-failover.ts). */
+  /** Why the network keeps this node from serving, if it does. The node sets it (redis/client-failover.ts). */
   cutOff: CutOff | undefined;
   private readonly outcomes = new Outcomes(this);
   private readonly gate: VersionGate = new VersionGate({

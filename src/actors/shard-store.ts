@@ -12,6 +12,8 @@
 import { assert, assertNever } from '../base/assert.js';
 import { ByteSlab } from '../base/bytes.js';
 import { asDcacheError, DcacheError } from '../base/errors.js';
+import { appliedVersion, featuresOf } from '../base/features.js';
+import { guardedScheduler } from '../base/scheduling/scheduler.js';
 import {
   EMPTY_MAP,
   shardPositionOf,
@@ -19,21 +21,21 @@ import {
   type ClusterMap,
   type GroupMember,
   type PartitionName,
-} from '../cluster/map/cluster-map.js';
-import { shardCountsOf } from '../cluster/placement/shard-counts.js';
-import type { ClusterView } from '../cluster/view.js';
-import { appliedVersion, featuresOf } from '../compat/features.js';
-import type { GroupImage } from '../replication/group-image.js';
-import type { ImageHistory } from '../replication/image-history.js';
-import { mostPlaces } from '../replication/memory-reserve.js';
-import { type DataMessage, isRoutine } from '../replication/messages.js';
-import type { NodeMemory } from '../replication/node-memory.js';
-import type { TransferPace } from '../replication/transfer-pace.js';
+} from '../core/cluster/map/cluster-map.js';
+import { shardCountsOf } from '../core/cluster/placement/shard-counts.js';
+import type { ClusterView } from '../core/cluster/view.js';
+import type { GroupImage } from '../core/replication/group-image.js';
+import type { ImageHistory } from '../core/replication/image-history.js';
+import { mostPlaces } from '../core/replication/memory/memory-reserve.js';
+import type { NodeMemory } from '../core/replication/memory/node-memory.js';
+import { type DataMessage, isRoutine } from '../core/replication/messages.js';
+import type { TransferPace } from '../core/replication/resync/transfer-pace.js';
+import type { Caller, KvReply, KvRequest } from '../core/store/requests.js';
+import type { FastRequest } from '../core/store/scripts.js';
+import { STANDARD_LAYOUT } from '../core/store/segments/layout.js';
+import type { SegmentStore } from '../core/store/segments/segment-store.js';
+import type { Holdable } from '../service/near/near-holds.js';
 import type { ScrubRun } from '../service/scrub-run.js';
-import type { Caller, KvReply, KvRequest } from '../store/requests.js';
-import type { FastRequest } from '../store/scripts.js';
-import { STANDARD_LAYOUT } from '../store/segments/layout.js';
-import type { SegmentStore } from '../store/segments/segment-store.js';
 import { Compression } from './compression/compression.js';
 import type { PackedTotals } from './compression/packed-writes.js';
 import { LeaseReader } from './control/ecc/lease-memory.js';
@@ -51,7 +53,6 @@ import type { LocalGroups } from './ecc/local-groups.js';
 import { MapLog } from './ecc/map-log.js';
 import { freeBytesOf, statsOf, underCap } from './ecc/memory-stats.js';
 import { openGroups, type ShardStoreParts } from './ecc/open-groups.js';
-import type { Holdable } from './ecc/partition/near-holds.js';
 import type { PartitionService } from './ecc/partition/partition-service.js';
 import { partitionsToCut } from './ecc/partition/partitions-to-cut.js';
 import type { DataLinkHandler, DataLinks, ShardStoreDeps } from './ecc/ports.js';
@@ -59,7 +60,6 @@ import { RestoredImages } from './ecc/restored-images.js';
 import { ResyncWatch } from './ecc/resync-watch.js';
 import { Ticks } from './ecc/ticks.js';
 import { UnavailableGroups } from './ecc/unavailable-groups.js';
-import { guardedScheduler } from './runtime/scheduler.js';
 
 export class ShardStore implements DataPlane, DataLinkHandler {
   private readonly deps: ShardStoreDeps;

@@ -1,9 +1,9 @@
 /** Sends one request to a cluster, trying the endpoints in order until one replies. */
-import type { Dialer } from '../security/dialer.js';
 import { DcacheError, UnsafeAddress, type ErrorCode } from '../base/errors.js';
-import { portHint } from './hints/port-hint.js';
+import type { Dialer } from '../net/security/dialer.js';
 import { parseDuration, splitEndpoints, type Connection } from './base-command.js';
 import { dialerOf } from './flags/credentials.js';
+import { portHint } from './hints/port-hint.js';
 
 /** Errors after which another node is worth trying: this one is shutting down, was removed or knows no leader. */
 const ELSEWHERE: readonly ErrorCode[] = ['SHUTTING_DOWN', 'NO_LEADER'];

@@ -4,10 +4,10 @@ import { durationMs } from '../base/amounts.js';
 import { DcacheError } from '../base/errors.js';
 import { DcacheClient } from '../client/client.js';
 import { bufferCodec } from '../client/codec.js';
-import { defaultEndpoints } from '../cluster/default-layout.js';
+import { defaultEndpoints } from '../core/cluster/default-layout.js';
 import { credentialsOf, credentialFlags, type CredentialFlags } from './flags/credentials.js';
-import { portHint } from './hints/port-hint.js';
 import { reaching } from './hints/connection-hints.js';
+import { portHint } from './hints/port-hint.js';
 
 /** oclif's type for parsed flags or arguments. */
 type Outcome = Interfaces.OutputFlags<Interfaces.FlagInput>;

@@ -14,7 +14,7 @@ import {
 } from '@peculiar/x509';
 import { createPrivateKey, KeyObject, randomBytes, webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
-import { NODE_UNIT } from '../security/node-security.js';
+import { NODE_UNIT } from '../net/security/node-security.js';
 
 /** A certificate and its private key, in PEM format. */
 export interface CertificateAndKey {

@@ -4,9 +4,9 @@
 import { Errors } from '@oclif/core';
 import { stripVTControlCharacters } from 'node:util';
 import { asDcacheError, DcacheError, EXIT_OK, EXIT_USAGE } from '../base/errors.js';
-import { reaching } from './hints/connection-hints.js';
 import { DataOmitted } from '../base/left-out.js';
-import { standardWriter } from '../system/line-writer.js';
+import { standardWriter } from '../platform/system/line-writer.js';
+import { reaching } from './hints/connection-hints.js';
 
 const UNREAD_LOG_MS = 3_000;
 

@@ -3,11 +3,11 @@
  */
 import { Config, run, settings } from '@oclif/core';
 import { fileURLToPath } from 'node:url';
+import { watchTerminal } from '../platform/system/terminal.js';
 import { reportFailure } from './failure.js';
-import { outputWritten, watchOutput } from './output/output.js';
-import { noSuchCommand } from './hints/command-suggestions.js';
 import { asOclifTakesIt } from './flags/typed-arguments.js';
-import { watchTerminal } from '../system/terminal.js';
+import { noSuchCommand } from './hints/command-suggestions.js';
+import { outputWritten, watchOutput } from './output/output.js';
 
 // If NODE_ENV is "test" or "development", oclif would look for sources and load the TypeScript compiler.
 settings.enableAutoTranspile = false;

@@ -4,9 +4,9 @@
  * until one responds that belongs to the cluster and knows a leader. The next fetch starts with that node.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fetchClusterReport } from '../grpc/cluster-client.js';
-import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
 import { DcacheError, UnsafeAddress } from '../base/errors.js';
+import { fetchClusterReport } from '../net/grpc/cluster-client.js';
+import type { ClusterReport, NodeReport } from '../service/reports/cluster-report.js';
 import { noNodeAnswers } from './ask-cluster.js';
 import { parseDuration, splitEndpoints, type Connection } from './base-command.js';
 import { dialerOf } from './flags/credentials.js';

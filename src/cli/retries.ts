@@ -1,6 +1,6 @@
 /** Repeats the idempotent requests of an import or a migration while the cluster fails over. */
-import { Backoff } from '../net/backoff.js';
-import { pause } from '../system/pause.js';
+import { Backoff } from '../net/link/backoff.js';
+import { pause } from '../platform/system/pause.js';
 
 export const RETRY_PAUSES = { firstPauseMs: 100, longestPauseMs: 2_000 } as const;
 

@@ -2,14 +2,14 @@
  * Implements Pub/Sub for the client library over one link to any node, since channels are cluster-wide. If the link
  * breaks, the client connects to another node and notifies subscribers that they may have missed messages.
  */
-import type { Message, Subject } from '../links/pubsub/channels.js';
-import { PeerLink } from '../links/pubsub/peer-link.js';
-import type { Answer, Question } from '../links/pubsub/questions.js';
-import { Backoff } from '../net/backoff.js';
-import { pause } from '../system/pause.js';
-import { nowMs, queueMicrotask } from '../system/real-timers.js';
-import type { Dialer } from '../security/dialer.js';
 import { DcacheError } from '../base/errors.js';
+import { Backoff } from '../net/link/backoff.js';
+import type { Message, Subject } from '../net/protocols/pubsub/channels.js';
+import { PeerLink } from '../net/protocols/pubsub/peer-link.js';
+import type { Answer, Question } from '../net/protocols/pubsub/questions.js';
+import type { Dialer } from '../net/security/dialer.js';
+import { pause } from '../platform/system/pause.js';
+import { nowMs, queueMicrotask } from '../platform/system/real-timers.js';
 import { encodeKey, type Key } from './options.js';
 
 /** The initial and maximum backoff between attempts, once all nodes have been tried. */

@@ -8,10 +8,10 @@
  * - unknown: it rejects, and `outcome` is 'unknown'. A write may have been applied, or may be applied a moment later.
  *   Read the key to find out.
  */
-import { queueMicrotask } from '../system/real-timers.js';
 import { EMPTY_BYTES } from '../base/bytes.js';
 import { asDcacheError, DcacheError } from '../base/errors.js';
-import { ALWAYS } from '../store/requests.js';
+import { ALWAYS } from '../core/store/requests.js';
+import { queueMicrotask } from '../platform/system/real-timers.js';
 import { ClientChannels, listenerOf } from './channels.js';
 import { bufferCodec, type Codec, decodeReply, kindOf, stringCodec } from './codec.js';
 import { GetOrSet } from './get-or-set.js';

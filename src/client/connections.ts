@@ -12,13 +12,13 @@
  * address may be reachable only between nodes. Requests never wait for a node that another node points to: they switch
  * over once it is connected.
  */
-import { FirstCluster } from '../grpc/cluster-bond.js';
-import { nowMs, setTimeout } from '../system/real-timers.js';
-import type { Dialer } from '../security/dialer.js';
 import { parseAddress } from '../base/address.js';
-import { partitionOfSlot, slotOf } from '../cluster/slots.js';
+import { partitionOfSlot, slotOf } from '../core/cluster/slots.js';
+import type { KvRequest } from '../core/store/requests.js';
+import { FirstCluster } from '../net/grpc/cluster-pin.js';
+import type { Dialer } from '../net/security/dialer.js';
+import { nowMs, setTimeout } from '../platform/system/real-timers.js';
 import type { Topology } from '../service/topology.js';
-import type { KvRequest } from '../store/requests.js';
 import { type LossEvent, LossWatch } from './loss-watch.js';
 import { NodeClient } from './node-client.js';
 

@@ -10,12 +10,12 @@
  * based on stale data, so it is returned to callers from before the write but not stored. The cluster tracks the writes
  * of all clients (store/kv-decisions.ts). This client's own writes also separate earlier callers from later ones.
  */
-import { onAbort } from '../system/abort-listeners.js';
-import { abortError } from '../net/request-outcomes.js';
-import { clearTimeout, setTimeout } from '../system/real-timers.js';
 import { toLatin1 } from '../base/bytes.js';
 import { asDcacheError, DcacheError, type ErrorCode } from '../base/errors.js';
-import { isWrite, type KvRequest, type Lifetime } from '../store/requests.js';
+import { isWrite, type KvRequest, type Lifetime } from '../core/store/requests.js';
+import { abortError } from '../net/link/request-outcomes.js';
+import { onAbort } from '../platform/system/abort-listeners.js';
+import { clearTimeout, setTimeout } from '../platform/system/real-timers.js';
 import { copyOf } from './codec.js';
 import { checkTimeout, type CallOptions } from './options.js';
 import type { ReplyTo, Requester } from './requester.js';

@@ -1,9 +1,9 @@
 /** Lets the CLI copy hashes. The library has no methods for hashes, which are meant for Redis clients. */
 import { LIMITS } from '../base/limits.js';
+import type { Collection } from '../core/store/collection.js';
+import { fieldsIn, type Field } from '../core/store/collections/fields.js';
 import type { Ask } from '../service/ask.js';
 import { readInPages } from '../service/whole-collections.js';
-import type { Collection } from '../store/collection.js';
-import { fieldsIn, type Field } from '../store/hashes/fields.js';
 import type { DcacheClient } from './client.js';
 import { copyOf } from './codec.js';
 import { scanEntries, type ScanItem, type ScanOptions } from './scan.js';

@@ -2,8 +2,8 @@
  * Tracks the keys of the requests in flight on one path to a node, enough to decide quickly whether another request may
  * take the other path.
  */
-import { slotOf } from '../cluster/slots.js';
-import type { KvRequest } from '../store/requests.js';
+import { slotOf } from '../core/cluster/slots.js';
+import type { KvRequest } from '../core/store/requests.js';
 
 /**
  * The number of buckets, a power of two. Keys in the same bucket count as one key, which orders more requests than

@@ -1,6 +1,6 @@
 /** Implements multi-key calls as one request per key. They are atomic per key, but not across keys. */
-import { nowMs } from '../system/real-timers.js';
 import { asDcacheError, DcacheError } from '../base/errors.js';
+import { nowMs } from '../platform/system/real-timers.js';
 import type { CallOptions } from './options.js';
 
 /**

@@ -4,20 +4,20 @@
  *
  * Requests for the same key stay in order: while one is in flight, the others take the same path or wait for it.
  */
-import type { RpcClient } from '../links/forwarding/rpc-client.js';
-import { dialClientLink } from '../links/forwarding/client-link.js';
-import { isSmall } from '../links/forwarding/kv-frames.js';
-import type { ClusterPin } from '../grpc/cluster-bond.js';
-import { SessionClient } from '../grpc/session/session-client.js';
-import { Backoff } from '../net/backoff.js';
-import type { LinkEnd } from '../net/link.js';
-import { timeoutError } from '../net/request-outcomes.js';
-import { requestBytes } from '../store/request-sizes.js';
-import { nowMs, queueMicrotask, setTimeout } from '../system/real-timers.js';
-import type { Dialer } from '../security/dialer.js';
 import type { DcacheError } from '../base/errors.js';
+import { requestBytes } from '../core/store/request-sizes.js';
+import { type Caller, isWrite, type KvReply, type KvRequest } from '../core/store/requests.js';
+import type { ClusterPin } from '../net/grpc/cluster-pin.js';
+import { SessionClient } from '../net/grpc/session/session-client.js';
+import { Backoff } from '../net/link/backoff.js';
+import type { LinkEnd } from '../net/link/link.js';
+import { timeoutError } from '../net/link/request-outcomes.js';
+import { dialClientLink } from '../net/protocols/forwarding/client-link.js';
+import { isSmall } from '../net/protocols/forwarding/kv-frames.js';
+import type { RpcClient } from '../net/protocols/forwarding/rpc-client.js';
+import type { Dialer } from '../net/security/dialer.js';
+import { nowMs, queueMicrotask, setTimeout } from '../platform/system/real-timers.js';
 import type { Topology } from '../service/topology.js';
-import { type Caller, isWrite, type KvReply, type KvRequest } from '../store/requests.js';
 import { InFlightKeys, slotBucketOf, type Touch } from './in-flight-keys.js';
 
 /** A link has no backpressure, so requests beyond these limits use the Session, which has. */

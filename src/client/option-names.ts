@@ -3,7 +3,7 @@
  * other libraries accept, would create keys that never expire, and `{ NX: true }` would create locks with two holders.
  */
 import { DcacheError, type ErrorCode } from '../base/errors.js';
-import type { KvRequest } from '../store/requests.js';
+import type { KvRequest } from '../core/store/requests.js';
 import { kindOf } from './codec.js';
 
 const CALL_OPTIONS = ['timeoutMs', 'signal'] as const;

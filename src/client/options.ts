@@ -1,11 +1,11 @@
 /** Defines the options of the client library, and validates and converts them into requests. */
-import { clientDialer, type TlsOptions } from '../security/client-dialer.js';
-import type { Dialer } from '../security/dialer.js';
 import { parseAddress } from '../base/address.js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import { defaultEndpoints } from '../cluster/default-layout.js';
-import { ALWAYS, FOREVER, type Condition, type Lifetime, type LifetimeCondition } from '../store/requests.js';
+import { defaultEndpoints } from '../core/cluster/default-layout.js';
+import { ALWAYS, FOREVER, type Condition, type Lifetime, type LifetimeCondition } from '../core/store/requests.js';
+import { clientDialer, type TlsOptions } from '../net/security/client-dialer.js';
+import type { Dialer } from '../net/security/dialer.js';
 import { encodeText, kindOf, type Codec } from './codec.js';
 import { checkClientOptionNames } from './option-names.js';
 

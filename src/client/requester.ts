@@ -4,17 +4,17 @@
  * A request that definitely had no effect is retried, on another node if that can help. After an unknown outcome only
  * reads are retried, since a write could reappear after another client's later write.
  */
-import { Backoff } from '../net/backoff.js';
-import { largeValueOf } from '../store/request-sizes.js';
-import { onAbort } from '../system/abort-listeners.js';
-import { SilentAddress } from '../grpc/channel.js';
-import { abortError } from '../net/request-outcomes.js';
-import { pause } from '../system/pause.js';
-import { clearTimeout, nowMs, setTimeout } from '../system/real-timers.js';
 import { toLatin1 } from '../base/bytes.js';
 import { asDcacheError, DcacheError, UnsafeAddress } from '../base/errors.js';
-import { checkRequest } from '../store/commands/commands.js';
-import { isWrite, type KvReply, type KvRequest } from '../store/requests.js';
+import { checkRequest } from '../core/store/operations/commands.js';
+import { largeValueOf } from '../core/store/request-sizes.js';
+import { isWrite, type KvReply, type KvRequest } from '../core/store/requests.js';
+import { SilentAddress } from '../net/grpc/channel.js';
+import { Backoff } from '../net/link/backoff.js';
+import { abortError } from '../net/link/request-outcomes.js';
+import { onAbort } from '../platform/system/abort-listeners.js';
+import { pause } from '../platform/system/pause.js';
+import { clearTimeout, nowMs, setTimeout } from '../platform/system/real-timers.js';
 import { Connections } from './connections.js';
 import type { LossEvent } from './loss-watch.js';
 import type { NodeClient } from './node-client.js';

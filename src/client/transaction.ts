@@ -1,7 +1,7 @@
 /** Implements transactions: atomic operations on keys in one hash slot, built step by step and sent by `execute`. */
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import { ALWAYS, type KeyReply, type KeyRequest, type SeenKey } from '../store/requests.js';
+import { ALWAYS, type KeyReply, type KeyRequest, type SeenKey } from '../core/store/requests.js';
 import type { IfAnyJson, Typed } from './json-types.js';
 import { checkCallOptions } from './option-names.js';
 import {

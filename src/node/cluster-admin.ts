@@ -6,15 +6,16 @@ import type { ControlActor } from '../actors/control/control-actor.js';
 import { noLeaderError } from '../actors/data/request-router.js';
 import type { ActorRef } from '../actors/runtime/actor.js';
 import { DcacheError } from '../base/errors.js';
+import { type Feature, FEATURE_VERSIONS } from '../base/features.js';
 import { LIMITS } from '../base/limits.js';
-import { releaseOf } from '../cluster/cluster-version.js';
-import { reportLoss, type GroupLossReport } from '../cluster/loss/loss-report.js';
-import type { MapReport } from '../cluster/map/map-report.js';
-import type { AcceptedLoss } from '../cluster/map/observations.js';
-import { isPersist, PERSIST_CHOICE } from '../cluster/membership/members.js';
-import type { RegistryChange, RegistryEntry } from '../cluster/membership/registry.js';
-import { requireUsers, type UserChange, type Users } from '../cluster/users/users.js';
-import { type Feature, FEATURE_VERSIONS } from '../compat/features.js';
+import { releaseOf } from '../core/cluster/cluster-version.js';
+import { reportLoss, type GroupLossReport } from '../core/cluster/loss/loss-report.js';
+import type { MapReport } from '../core/cluster/map/map-report.js';
+import type { AcceptedLoss } from '../core/cluster/map/observations.js';
+import { isPersist, PERSIST_CHOICE } from '../core/cluster/membership/members.js';
+import type { RegistryChange, RegistryEntry } from '../core/cluster/membership/registry.js';
+import { requireUsers, type UserChange, type Users } from '../core/cluster/users/users.js';
+import type { ScriptKind } from '../core/store/scripts.js';
 import {
   acceptLosses,
   acknowledgeLosses,
@@ -29,20 +30,19 @@ import {
   changeRegistry,
   stopCluster,
   setUser,
-} from '../grpc/cluster-client.js';
-import type { NodeActivity } from '../reports/activity/node-activity.js';
-import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
-import { protectsNodes } from '../security/node-security.js';
-import { checkPassword, hashPassword } from '../security/passwords.js';
+} from '../net/grpc/cluster-client.js';
+import { protectsNodes } from '../net/security/node-security.js';
+import { checkPassword, hashPassword } from '../net/security/passwords.js';
 import type { CaptureReply, CaptureRequest } from '../service/capture-messages.js';
 import { reportUser, type ClusterAdmin, type UserReport, type UserSetting } from '../service/cluster-admin.js';
 import type { SettingChanges } from '../service/live-settings.js';
 import { NodeRegistry } from '../service/node-registry.js';
+import type { NodeActivity } from '../service/reports/activity/node-activity.js';
+import type { ClusterReport, NodeReport } from '../service/reports/cluster-report.js';
 import type { ScrubRun } from '../service/scrub-run.js';
 import { mapOf } from '../service/topology.js';
-import type { ScriptKind } from '../store/scripts.js';
-import { checkLimitSuffices } from './min-limit.js';
-import { Reports, type ReportDeps } from './reports.js';
+import { checkLimitSuffices } from './memory/min-limit.js';
+import { Reports, type ReportDeps } from './monitoring/reports.js';
 
 const CHANGE_TIMEOUT_MS = 12_000;
 /** The timeout for another node to accept a restart or stop request. */

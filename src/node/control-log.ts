@@ -6,8 +6,8 @@ import { logActivityPublisher } from '../actors/control/raft/log-watch.js';
 import { ThreadActor } from '../actors/runtime/thread-actor.js';
 import type { Mode } from '../base/ids.js';
 import { LIMITS } from '../base/limits.js';
-import type { OpenLog } from '../disk/lmdb/open-log.js';
-import { WriteBehindLog } from '../raft/write-behind-log.js';
+import { WriteBehindLog } from '../core/raft/write-behind-log.js';
+import type { OpenLog } from '../platform/disk/lmdb/open-log.js';
 import type { LogThreadOptions, LogWriter } from './log-thread.js';
 
 const LOG_THREAD = new URL('./log-thread.js', import.meta.url);
@@ -22,7 +22,7 @@ export async function openControlLog(
 ): Promise<OpenLog> {
   if (mode === 'ecc') return openInThread(options, onFailure);
   // Only the thread that writes the log loads lmdb.
-  const { openRaftLog } = await import('../disk/lmdb/open-log.js');
+  const { openRaftLog } = await import('../platform/disk/lmdb/open-log.js');
   return openRaftLog({
     folder: options.dataFolder,
     maxTailBytes: LIMITS.maxLogTailBytes,

@@ -2,26 +2,26 @@
  * The entry point of the control thread. It assembles the control actor from its real dependencies, and nothing else
  * imports it.
  */
-import { appliedVersion } from '../compat/features.js';
+import { appliedVersion } from '../base/features.js';
 import { randomBytes } from 'node:crypto';
 import { ControlActor } from '../actors/control/control-actor.js';
 import type { ControlOptions } from '../actors/control/control-options.js';
-import type { ControlEvent } from '../actors/control/events.js';
 import { leasePublisher } from '../actors/control/ecc/lease-memory.js';
+import type { ControlEvent } from '../actors/control/events.js';
 import type { ActorContext } from '../actors/runtime/actor.js';
-import { eventLoopScheduler } from '../actors/runtime/scheduler.js';
 import { runActorThread } from '../actors/runtime/thread-host.js';
-import { PeerServer } from '../grpc/peer/peer-server.js';
-import { GrpcPeerTransport } from '../grpc/peer/peer-transport.js';
-import { protect, type SecurityOptions } from '../security/node-security.js';
-import { openLogger, type LogFormat } from '../system/logger.js';
-import { SnapshotFolder, snapshotFolder } from '../disk/snapshot-folder.js';
 import { DcacheError } from '../base/errors.js';
 import type { LogLevel } from '../base/log.js';
+import { eventLoopScheduler } from '../base/scheduling/scheduler.js';
+import { PeerServer } from '../net/grpc/peer/peer-server.js';
+import { GrpcPeerTransport } from '../net/grpc/peer/peer-transport.js';
+import { ConnectionLimit } from '../net/security/connection-limits.js';
+import { protect, type SecurityOptions } from '../net/security/node-security.js';
+import { SnapshotFolder, snapshotFolder } from '../platform/disk/snapshot-folder.js';
+import { openLogger, type LogFormat } from '../platform/system/logger.js';
 import { openControlLog } from './control-log.js';
-import { collectWhenIdle } from './process-memory.js';
 import { livenessReader } from './liveness.js';
-import { ConnectionLimit } from '../security/connection-limits.js';
+import { collectWhenIdle } from './memory/process-memory.js';
 
 export interface ControlThreadOptions {
   readonly control: ControlOptions;

@@ -4,8 +4,8 @@
  */
 import { reasonOf } from '../base/errors.js';
 import { errorFields, type Logger } from '../base/log.js';
-import { SetAsideFolder } from '../disk/set-aside-folder.js';
-import type { ValueFolder } from '../disk/value-folder.js';
+import { SetAsideFolder } from '../platform/disk/set-aside-folder.js';
+import type { ValueFolder } from '../platform/disk/value-folder.js';
 
 const CHECK_MS = 250;
 

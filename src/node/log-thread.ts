@@ -5,8 +5,8 @@
 import { logActivityPublisher } from '../actors/control/raft/log-watch.js';
 import { runActorThread } from '../actors/runtime/thread-host.js';
 import { LIMITS } from '../base/limits.js';
-import { openRaftLog } from '../disk/lmdb/open-log.js';
-import { applyLogWrite, contentsOf, type LogContents, type LogWrite } from '../raft/log-writes.js';
+import { applyLogWrite, contentsOf, type LogContents, type LogWrite } from '../core/raft/log-writes.js';
+import { openRaftLog } from '../platform/disk/lmdb/open-log.js';
 
 export interface LogThreadOptions {
   readonly dataFolder: string;

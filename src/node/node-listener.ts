@@ -1,7 +1,7 @@
 /** Defines what a node reports to the program that runs it. */
 import type { EccReport } from '../actors/data/data-plane.js';
 import type { DcacheError } from '../base/errors.js';
-import type { ClusterView } from '../cluster/view.js';
+import type { ClusterView } from '../core/cluster/view.js';
 
 export interface NodeListener {
   /**

@@ -3,19 +3,19 @@ import type { ControlActor } from '../actors/control/control-actor.js';
 import type { ControlRequests } from '../actors/control/control-options.js';
 import type { DataPlane } from '../actors/data/data-plane.js';
 import type { WorkingMemory } from '../actors/data/working-memory.js';
+import type { RpcServer } from '../actors/rpc-server.js';
 import type { ActorRef } from '../actors/runtime/actor.js';
-import type { Security } from '../security/node-security.js';
 import type { Logger } from '../base/log.js';
 import type { Metrics } from '../base/metrics.js';
-import type { DataReport } from '../cluster/leases/heartbeat.js';
-import type { NodeIdentity } from '../cluster/membership/node-identity.js';
-import type { RpcServer } from '../actors/rpc-server.js';
-import type { ScriptEngine } from '../store/scripts.js';
-import type { KeyWatch } from '../store/watch/key-watch.js';
-import type { NodeConfig } from './config.js';
+import type { DataReport } from '../core/cluster/leases/heartbeat.js';
+import type { NodeIdentity } from '../core/cluster/membership/node-identity.js';
+import type { ScriptEngine } from '../core/store/scripts.js';
+import type { KeyWatch } from '../core/store/watch/key-watch.js';
+import type { Security } from '../net/security/node-security.js';
+import type { NodeConfig } from './config/config.js';
+import type { NodeSettings } from './config/node-settings.js';
+import type { ProcessMemory } from './memory/process-memory.js';
 import type { Persistence } from './persistence.js';
-import type { ProcessMemory } from './process-memory.js';
-import type { NodeSettings } from './node-settings.js';
 
 export interface NodePlane {
   /** The store, which receives requests and events directly. */

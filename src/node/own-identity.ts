@@ -3,9 +3,9 @@ import { randomInt } from 'node:crypto';
 import { parseAddress } from '../base/address.js';
 import { assert } from '../base/assert.js';
 import { isIncarnation } from '../base/ids.js';
-import { FIRST_CLUSTER_VERSION, NEWEST_CLUSTER_VERSION } from '../cluster/cluster-version.js';
-import { foundersDigest, PEER_PROTOCOL, type NodeIdentity } from '../cluster/membership/node-identity.js';
-import type { NodeConfig } from './config.js';
+import { FIRST_CLUSTER_VERSION, NEWEST_CLUSTER_VERSION } from '../core/cluster/cluster-version.js';
+import { foundersDigest, PEER_PROTOCOL, type NodeIdentity } from '../core/cluster/membership/node-identity.js';
+import type { NodeConfig } from './config/config.js';
 
 /**
  * Draws the incarnation, so it is called once per process. The control side fills in the Raft id, cluster id and

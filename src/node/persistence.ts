@@ -4,21 +4,21 @@
  */
 import type { Checkpoints } from '../actors/ecc/disk/checkpoints.js';
 import { DISK_RULES } from '../actors/ecc/disk/value-disk.js';
-import type { SlabPool } from '../store/segments/slab-pool.js';
 import { RestoredImages, type RestoredImagesListener } from '../actors/ecc/restored-images.js';
-import { isMediaError, ValueFolder } from '../disk/value-folder.js';
 import { presentBytes, presentTime } from '../base/amounts.js';
 import { MalformedBytes } from '../base/byte-reader.js';
 import { DcacheError, reasonOf } from '../base/errors.js';
 import { errorFields, type Logger } from '../base/log.js';
-import type { GroupMember } from '../cluster/map/cluster-map.js';
-import type { Persist } from '../cluster/membership/members.js';
-import { discard, type GroupImage, heldBytesOf } from '../replication/group-image.js';
-import { decodeImage, encodeImage, type ImageSource, type ReadImage } from '../replication/image-codec.js';
-import { JournalReplay, type ReadJournal, type ReplayDeps } from '../replication/journal-replay.js';
-import type { PersistenceReport } from '../reports/cluster-report.js';
-import { lackOfDisk } from '../reports/status/sentences.js';
-import { STANDARD_LAYOUT } from '../store/segments/layout.js';
+import type { GroupMember } from '../core/cluster/map/cluster-map.js';
+import type { Persist } from '../core/cluster/membership/members.js';
+import { decodeImage, encodeImage, type ImageSource, type ReadImage } from '../core/replication/codecs/image-codec.js';
+import { discard, type GroupImage, heldBytesOf } from '../core/replication/group-image.js';
+import { JournalReplay, type ReadJournal, type ReplayDeps } from '../core/replication/journal-replay.js';
+import { STANDARD_LAYOUT } from '../core/store/segments/layout.js';
+import type { SlabPool } from '../core/store/segments/slab-pool.js';
+import { isMediaError, ValueFolder } from '../platform/disk/value-folder.js';
+import type { PersistenceReport } from '../service/reports/cluster-report.js';
+import { lackOfDisk } from '../service/reports/status/sentences.js';
 import { CopyKeeper, type CopyKeeperDeps } from './copy-keeper.js';
 
 const DISK_CHECK_MS = 10_000;

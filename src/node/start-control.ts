@@ -5,9 +5,9 @@ import { type ControlRequests, weighRequests } from '../actors/control/control-o
 import type { ControlEvent } from '../actors/control/events.js';
 import { ThreadActor } from '../actors/runtime/thread-actor.js';
 import type { Logger } from '../base/log.js';
-import type { SavedIncarnation } from '../cluster/leases/heartbeat.js';
-import type { NodeIdentity } from '../cluster/membership/node-identity.js';
-import type { NodeConfig } from './config.js';
+import type { SavedIncarnation } from '../core/cluster/leases/heartbeat.js';
+import type { NodeIdentity } from '../core/cluster/membership/node-identity.js';
+import type { NodeConfig } from './config/config.js';
 import type { ControlThreadOptions } from './control-thread.js';
 
 const CONTROL_THREAD = new URL('./control-thread.js', import.meta.url);

@@ -3,15 +3,15 @@ import { presentBytes } from '../base/amounts.js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import type { Logger } from '../base/log.js';
-import { nodeNumberOf } from '../cluster/default-layout.js';
-import { openLogger } from '../system/logger.js';
-import { readMachineLimits } from '../system/machine-limits.js';
-import { isExposed, nodesOf, resolveConfig, type NodeConfig } from './config.js';
-import { DerivedMemoryRules, mayExceed } from './memory-limit.js';
+import { nodeNumberOf } from '../core/cluster/default-layout.js';
+import { openLogger } from '../platform/system/logger.js';
+import { readMachineLimits } from '../platform/system/machine-limits.js';
+import { isExposed, nodesOf, resolveConfig, type NodeConfig } from './config/config.js';
+import type { NodeOptions } from './config/node-options.js';
+import { DerivedMemoryRules, mayExceed } from './memory/memory-limit.js';
+import { callingOf, type Calling } from './monitoring/start-line.js';
 import { Node } from './node.js';
 import type { NodeListener } from './node-listener.js';
-import type { NodeOptions } from './node-options.js';
-import { callingOf, type Calling } from './start-line.js';
 
 export interface StartedNode {
   readonly node: Node;

@@ -8,9 +8,9 @@
  * authorized; the port determines whether a connection comes from a node.
  */
 import { DcacheError } from '../base/errors.js';
-import { DEFAULT_USER, hasRole, mayUseKey, type Role, type User, type Users } from '../cluster/users/users.js';
-import { nameOf } from '../store/databases.js';
-import { isWrite, type KvRequest } from '../store/requests.js';
+import { DEFAULT_USER, hasRole, mayUseKey, type Role, type User, type Users } from '../core/cluster/users/users.js';
+import { nameOf } from '../core/store/databases.js';
+import { isWrite, type KvRequest } from '../core/store/requests.js';
 
 /** What a connection has proven before its first request. */
 export interface Identity {

@@ -1,5 +1,5 @@
 /** This module defines how requests are made and answered inside a node. */
-import type { Caller, KvReply, KvRequest, Rejection } from '../store/requests.js';
+import type { Caller, KvReply, KvRequest, Rejection } from '../core/store/requests.js';
 
 /** A successful reply. A request that was rejected during execution results in an error, like any other refusal. */
 export type KvAnswer = Exclude<KvReply, Rejection>;

@@ -1,14 +1,14 @@
 /** The administrative queries and changes that any node of a cluster offers. node/cluster-admin.ts implements them. */
-import type { GroupLossReport } from '../cluster/loss/loss-report.js';
-import type { MapReport } from '../cluster/map/map-report.js';
-import type { AcceptedLoss } from '../cluster/map/observations.js';
-import type { RegistryChange } from '../cluster/membership/registry.js';
-import type { User, UserChange } from '../cluster/users/users.js';
-import type { NodeActivity } from '../reports/activity/node-activity.js';
-import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
-import type { ScriptKind } from '../store/scripts.js';
+import type { GroupLossReport } from '../core/cluster/loss/loss-report.js';
+import type { MapReport } from '../core/cluster/map/map-report.js';
+import type { AcceptedLoss } from '../core/cluster/map/observations.js';
+import type { RegistryChange } from '../core/cluster/membership/registry.js';
+import type { User, UserChange } from '../core/cluster/users/users.js';
+import type { ScriptKind } from '../core/store/scripts.js';
 import type { CaptureReply, CaptureRequest } from './capture-messages.js';
 import type { SettingChanges } from './live-settings.js';
+import type { NodeActivity } from './reports/activity/node-activity.js';
+import type { ClusterReport, NodeReport } from './reports/cluster-report.js';
 import type { ScrubRun } from './scrub-run.js';
 
 export interface ClusterAdmin {

@@ -7,10 +7,10 @@ import { ByteReader } from '../base/byte-reader.js';
 import { ByteWriter } from '../base/byte-writer.js';
 import { asDcacheError, DcacheError, type ErrorCode } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import { readRegistry, type Registry } from '../cluster/membership/registry.js';
-import type { NumberedDictionary } from '../compression/value-packer.js';
-import { decodeSegments } from '../store/snapshot/cut-segments.js';
-import { type SpooledCut, type SpooledSegment, surveySegment } from '../store/snapshot/spooled-partition.js';
+import { readRegistry, type Registry } from '../core/cluster/membership/registry.js';
+import type { NumberedDictionary } from '../core/compression/value-packer.js';
+import { decodeSegments } from '../core/store/snapshot/cut-segments.js';
+import { type SpooledCut, type SpooledSegment, surveySegment } from '../core/store/snapshot/spooled-partition.js';
 import {
   type CaptureReply,
   type CaptureRequest,

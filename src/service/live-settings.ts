@@ -1,4 +1,4 @@
-/** Declares the settings that change while the cluster runs. node/node-settings.ts implements them. */
+/** Declares the settings that change while the cluster runs. config/node-settings.ts implements them. */
 
 /** The names are those of Redis, which has all but the last two. */
 export const LIVE_SETTINGS = [

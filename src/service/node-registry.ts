@@ -10,7 +10,7 @@ import {
   type Registry,
   type RegistryChange,
   type RegistryEntry,
-} from '../cluster/membership/registry.js';
+} from '../core/cluster/membership/registry.js';
 
 const MAX_TRIES = 20;
 

@@ -8,9 +8,9 @@
  * Any other number is also a valid start of a page, and one beyond the last partition is the end.
  */
 import { EMPTY_BYTES } from '../base/bytes.js';
-import { decodePosition, encodePosition } from '../store/scan/scan-cursor.js';
-import type { ScanEntry } from '../store/requests.js';
-import type { ScanReply, ScanRequest } from '../store/scan/scan-page.js';
+import type { ScanEntry } from '../core/store/requests.js';
+import { decodePosition, encodePosition } from '../core/store/scan/scan-cursor.js';
+import type { ScanReply, ScanRequest } from '../core/store/scan/scan-page.js';
 
 const TAGS = 2 ** 32;
 const LOWEST_TAG = -(2 ** 31);

@@ -1,9 +1,9 @@
 /** This module derives the topology for clients from what this node's data plane knows. */
 import type { Mode } from '../base/ids.js';
-import { type ClusterMap, EMPTY_MAP, primaryOf } from '../cluster/map/cluster-map.js';
-import { reportMap, type MapReport } from '../cluster/map/map-report.js';
-import { partitionOfSlot, slotOf } from '../cluster/slots.js';
-import type { ClusterView } from '../cluster/view.js';
+import { type ClusterMap, EMPTY_MAP, primaryOf } from '../core/cluster/map/cluster-map.js';
+import { reportMap, type MapReport } from '../core/cluster/map/map-report.js';
+import { partitionOfSlot, slotOf } from '../core/cluster/slots.js';
+import type { ClusterView } from '../core/cluster/view.js';
 
 /** The cluster state that a data plane has applied. */
 export interface AppliedState {

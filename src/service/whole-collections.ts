@@ -4,11 +4,11 @@
  */
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import type { Collection } from '../store/collection.js';
-import { nameOf } from '../store/databases.js';
-import { type Field, fieldBytes } from '../store/hashes/fields.js';
-import { pageIn } from '../store/hashes/hash-answers.js';
-import type { GetRequest, KvReply } from '../store/requests.js';
+import type { Collection } from '../core/store/collection.js';
+import { type Field, fieldBytes } from '../core/store/collections/fields.js';
+import { pageIn } from '../core/store/collections/hash-answers.js';
+import { nameOf } from '../core/store/databases.js';
+import type { GetRequest, KvReply } from '../core/store/requests.js';
 
 const CHUNK_BYTES = LIMITS.maxTransactionBytes / 4;
 /** The maximum number of fields per chunk. Each may be in a different bucket. */

@@ -1,12 +1,12 @@
 import { beforeEach, expect, test } from 'vitest';
-import { HeartbeatMonitor } from '../../src/actors/heartbeat-monitor.js';
-import { encodeContactContext } from '../../src/actors/control/raft/read-context.js';
-import { NULL_LOGGER } from '../../src/base/log.js';
 import { MapTable } from '../../src/actors/control/cluster-state.js';
-import { NO_DICTIONARIES } from '../../src/cluster/dictionaries/dictionaries.js';
-import { DEFAULT_ECC_TIMINGS } from '../../src/cluster/leases/ecc-timings.js';
-import { EMPTY_REPORT, type Heartbeat, type HeartbeatReply } from '../../src/cluster/leases/heartbeat.js';
-import { incarnationOf, incarnations } from '../cluster/some-maps.js';
+import { encodeContactContext } from '../../src/actors/control/raft/read-context.js';
+import { HeartbeatMonitor } from '../../src/actors/heartbeat-monitor.js';
+import { NULL_LOGGER } from '../../src/base/log.js';
+import { NO_DICTIONARIES } from '../../src/core/cluster/dictionaries/dictionaries.js';
+import { DEFAULT_ECC_TIMINGS } from '../../src/core/cluster/leases/ecc-timings.js';
+import { EMPTY_REPORT, type Heartbeat, type HeartbeatReply } from '../../src/core/cluster/leases/heartbeat.js';
+import { incarnationOf, incarnations } from '../core/cluster/some-maps.js';
 import { LoneLeader } from './control/lone-leader.js';
 
 const { heartbeatMs, leaseMs, minElectionTimeoutMs } = DEFAULT_ECC_TIMINGS;

@@ -1,9 +1,9 @@
 import { beforeEach, expect, test } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
-import type { LogBatch } from '../../src/raft/log-store.js';
-import type { PeerMessage } from '../../src/raft/messages.js';
-import { MemoryRaftLog } from '../raft/memory-raft-log.js';
-import { entry } from '../raft/test-node.js';
+import type { LogBatch } from '../../src/core/raft/log-store.js';
+import type { PeerMessage } from '../../src/core/raft/messages.js';
+import { MemoryRaftLog } from '../core/raft/memory-raft-log.js';
+import { entry } from '../core/raft/test-node.js';
 import { LoneLeader } from './control/lone-leader.js';
 
 /** Records what was written, and can simulate a full disk. */

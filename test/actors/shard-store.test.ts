@@ -1,12 +1,12 @@
 /** Tests the data sides of three nodes with RS(2,1), using real cores and stores in virtual time. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import type { ClusterMap } from '../../src/cluster/map/cluster-map.js';
-import { partitionOfSlot, slotOf } from '../../src/cluster/slots.js';
 import { DcacheError } from '../../src/base/errors.js';
-import { ALWAYS, FOREVER, type KvRequest } from '../../src/store/requests.js';
-import { applyAll, declared, groupOf, incarnationOf, newMap } from '../cluster/some-maps.js';
-import { VirtualNodes } from './ecc/virtual-nodes.js';
+import type { ClusterMap } from '../../src/core/cluster/map/cluster-map.js';
+import { partitionOfSlot, slotOf } from '../../src/core/cluster/slots.js';
+import { ALWAYS, FOREVER, type KvRequest } from '../../src/core/store/requests.js';
+import { applyAll, declared, groupOf, incarnationOf, newMap } from '../core/cluster/some-maps.js';
 import { execute } from '../support/callers.js';
+import { VirtualNodes } from './ecc/virtual-nodes.js';
 
 const MAP = newMap(2, 1);
 /** n2 has left all groups. */

@@ -4,14 +4,14 @@
  * programs, --code=3,2 for one code only.
  */
 import { performance } from 'node:perf_hooks';
-import { CodecPool } from '../../src/threads/codec-pool/codec-pool.js';
-import { chooseKernel } from '../../src/threads/codec-pool/xor-kernels.js';
 import { NULL_METRICS } from '../../src/base/metrics.js';
-import { erasureCode, type ErasureCode, firstPositions } from '../../src/erasure/erasure-code.js';
-import { ErasureCodec, ScheduleCache } from '../../src/erasure/erasure-codec.js';
-import { loopKernel, type XorKernel } from '../../src/erasure/xor-kernel.js';
-import type { RebuildJob } from '../../src/recovery/rebuild-plan.js';
-import { loadAddon } from '../threads/codec-pool/reed-solomon-addon.js';
+import { erasureCode, type ErasureCode, firstPositions } from '../../src/core/erasure/erasure-code.js';
+import { ErasureCodec, ScheduleCache } from '../../src/core/erasure/erasure-codec.js';
+import { loopKernel, type XorKernel } from '../../src/core/erasure/xor-kernel.js';
+import type { RebuildJob } from '../../src/core/recovery/rebuild-plan.js';
+import { CodecPool } from '../../src/platform/threads/codec-pool/codec-pool.js';
+import { chooseKernel } from '../../src/platform/threads/codec-pool/xor-kernels.js';
+import { loadAddon } from '../platform/threads/codec-pool/reed-solomon-addon.js';
 import { interleave, type Contender } from './shared/interleave.js';
 
 const CODES = [

@@ -18,10 +18,10 @@ import { redisVersion, startRedisServers } from '../../src/bench/rivals/redis.js
 import { COMMANDS } from '../../src/redis/commands/command-table.js';
 import { requestsOf } from '../../src/redis/exec/direct-command.js';
 import { UNHURRIED } from '../kv-conformance/processes.js';
-import { CommandsOnAStore } from '../redis/collections/commands-on-a-store.js';
+import { CommandsOnAStore } from '../redis/commands/commands-on-a-store.js';
 import { ProcessCluster } from '../support/process-cluster.js';
-import { costsInCluster } from './redis/command-costs.js';
 import { eccShape, RS_3_2 } from './ecc/shapes.js';
+import { costsInCluster } from './redis/command-costs.js';
 
 const SIZES = [1_000, 1_000_000];
 const ROUNDS = 7;

@@ -14,7 +14,7 @@ import { parseArgs } from 'node:util';
 import { describeMachine } from '../../src/bench/run/machine.js';
 import { untilStopped } from '../../src/bench/run/stop-signals.js';
 import { plainTable } from '../../src/cli/tables/tables.js';
-import { parseBytes } from '../../src/node/option-checks.js';
+import { parseBytes } from '../../src/node/config/option-checks.js';
 import { measureCost, type CostRow } from './compression/cost.js';
 import { MadeValues } from './compression/made-values.js';
 import { measureMemory, type MemoryRow } from './compression/memory.js';

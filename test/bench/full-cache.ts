@@ -9,7 +9,7 @@
  */
 import { parseArgs } from 'node:util';
 import { isMode } from '../../src/base/ids.js';
-import { parseBytes } from '../../src/node/option-checks.js';
+import { parseBytes } from '../../src/node/config/option-checks.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { FullCacheLoad } from './full-cache/load.js';
 import { sampleNode, type NodeSample } from './full-cache/samples.js';

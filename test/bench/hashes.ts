@@ -6,9 +6,9 @@
 import { cpus } from 'node:os';
 import { Prng } from '../../src/base/prng.js';
 import { median } from '../../src/bench/measure/statistics.js';
-import { NO_CAP } from '../../src/store/reclaim/memory-cap.js';
-import { accountOf, SegmentKvStore } from '../../src/store/segment-kv-store.js';
-import { ALWAYS, FOREVER, type KvRequest, isWrite } from '../../src/store/requests.js';
+import { NO_CAP } from '../../src/core/store/reclaim/memory-cap.js';
+import { ALWAYS, FOREVER, type KvRequest, isWrite } from '../../src/core/store/requests.js';
+import { accountOf, SegmentKvStore } from '../../src/core/store/segment-kv-store.js';
 
 const MILLION = 1_000_000;
 const VALUE = Buffer.alloc(100, 7);

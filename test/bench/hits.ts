@@ -21,7 +21,7 @@ import { describeMachine } from '../../src/bench/run/machine.js';
 import { untilStopped } from '../../src/bench/run/stop-signals.js';
 import type { EntrySize } from '../../src/bench/workload/entries.js';
 import { plainTable } from '../../src/cli/tables/tables.js';
-import { parseBytes } from '../../src/node/option-checks.js';
+import { parseBytes } from '../../src/node/config/option-checks.js';
 import { KEY_DIGITS } from './hits/filling-client.js';
 import { measureShape, type Plan } from './hits/measure.js';
 import { runBenchmark } from './redis/generator.js';

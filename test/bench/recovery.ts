@@ -16,10 +16,10 @@
 import { cpus } from 'node:os';
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { plainTable } from '../../src/cli/tables/tables.js';
 import { presentBytes } from '../../src/base/amounts.js';
+import { plainTable } from '../../src/cli/tables/tables.js';
+import { isFullyRedundant } from '../../src/core/cluster/redundancy.js';
 import { bufferCodec, DcacheClient } from '../../src/index.js';
-import { isFullyRedundant } from '../../src/cluster/redundancy.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { fill } from './ecc/entries.js';
 import { eccShape, RS_3_2 } from './ecc/shapes.js';

@@ -26,7 +26,7 @@ import { startRedisServers, type RedisServers } from '../../src/bench/rivals/red
 import { versionOf } from '../../src/bench/rivals/rival.js';
 import { describeMachine } from '../../src/bench/run/machine.js';
 import { untilStopped } from '../../src/bench/run/stop-signals.js';
-import { checkCode } from '../../src/cluster/code-layout.js';
+import { checkCode } from '../../src/core/cluster/code-layout.js';
 import { valueSources } from './compression/value-sources.js';
 import { eccShape, nameOf, type Code } from './ecc/shapes.js';
 import { runBenchmark } from './redis/generator.js';

@@ -16,7 +16,7 @@ import type { Mode } from '../../src/base/ids.js';
 import { makeTemporaryFolder, removeTemporaryFolder } from '../../src/bench/cluster/temporary-folder.js';
 import { median } from '../../src/bench/measure/statistics.js';
 import { plainTable } from '../../src/cli/tables/tables.js';
-import { isFullyRedundant } from '../../src/cluster/redundancy.js';
+import { isFullyRedundant } from '../../src/core/cluster/redundancy.js';
 import { MASTER_NAME, startSentinel } from '../nemesis/programs/servers.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { until } from '../support/until.js';

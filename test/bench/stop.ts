@@ -11,7 +11,7 @@ import { parseArgs } from 'node:util';
 import { presentBytes } from '../../src/base/amounts.js';
 import { inBatches } from '../../src/bench/run/requests.js';
 import { plainTable } from '../../src/cli/tables/tables.js';
-import { isFullyRedundant } from '../../src/cluster/redundancy.js';
+import { isFullyRedundant } from '../../src/core/cluster/redundancy.js';
 import { bufferCodec, DcacheClient } from '../../src/index.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { fill, keyOf, valueOf } from './ecc/entries.js';

@@ -27,16 +27,16 @@ describe('bundle/', () => {
     for (const file of [
       'bundle/node/control-thread.js',
       'bundle/node/log-thread.js',
-      'bundle/threads/codec-pool/worker.js',
+      'bundle/platform/threads/codec-pool/worker.js',
     ]) {
       expect([file, existsSync(join(ROOT, file))]).toEqual([file, true]);
     }
   });
 
-  test('has them where running nodes of earlier releases look for them as well', async () => {
-    const file = pathToFileURL(join(ROOT, 'bundle/adapters/dictionary-trainer/worker.js')).href;
+  test.each(['adapters', 'threads'])('also has them in %s/, where nodes of earlier releases look', async (folder) => {
+    const file = pathToFileURL(join(ROOT, `bundle/${folder}/dictionary-trainer/worker.js`)).href;
     expect(await import(file)).toHaveProperty('default', expect.any(Function));
-    expect(existsSync(join(ROOT, 'bundle/adapters/codec-pool/worker.js'))).toBe(true);
+    expect(existsSync(join(ROOT, `bundle/${folder}/codec-pool/worker.js`))).toBe(true);
   });
 
   test('gives a module a URL with the same path to the project root as its source', () => {

@@ -10,7 +10,7 @@ test.each([
   ['--share 3 --gate', { run: 'gate', share: 3, vitestArgs: [] }],
   ['--all --record', { run: 'all', record: true, shard: { index: 1, count: 1 }, steps: STEPS }],
   ['--all --shard=2/6', { shard: { index: 2, count: 6 }, vitestArgs: [] }],
-  ['--only tests test/raft -t vote', { steps: ['tests'], vitestArgs: ['test/raft', '-t', 'vote'] }],
+  ['--only tests test/core/raft -t vote', { steps: ['tests'], vitestArgs: ['test/core/raft', '-t', 'vote'] }],
 ])('npm test accepts "%s"', (line, options) => {
   expect(parse(line)).toMatchObject(options);
 });
@@ -24,7 +24,7 @@ test.each([
   ['--shard 1/2', 'needs --all'],
   ['--all --shard 3/2', 'such as 2/6'],
   ['--all --shard 3', 'such as 2/6'],
-  ['--gate test/raft', '--only tests test/raft'],
+  ['--gate test/core/raft', '--only tests test/core/raft'],
   ['--record', 'needs --all'],
   ['--only lint,typos', '"typos" is not a step'],
 ])('npm test refuses "%s"', (line, message) => {

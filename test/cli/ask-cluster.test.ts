@@ -1,10 +1,10 @@
 /** Tests mutating commands whose connection breaks while they are in flight. */
 import { expect, test } from 'vitest';
-import { ClientServer } from '../../src/grpc/client-server.js';
-import { addNode } from '../../src/grpc/cluster-client.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
-import { portHint } from '../../src/cli/hints/port-hint.js';
 import { askCluster } from '../../src/cli/ask-cluster.js';
+import { portHint } from '../../src/cli/hints/port-hint.js';
+import { ClientServer } from '../../src/net/grpc/client-server.js';
+import { addNode } from '../../src/net/grpc/cluster-client.js';
 import { FakeCache, NO_ADMIN } from '../support/fake-cache.js';
 
 /** Starts a fake node whose `add` the test implements. */

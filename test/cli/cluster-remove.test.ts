@@ -1,11 +1,11 @@
 /** Tests `dcache cluster remove` against a fake node. */
 import { afterEach, expect, test, vi } from 'vitest';
-import { ClientServer } from '../../src/grpc/client-server.js';
 import { DcacheError, type ErrorCode } from '../../src/base/errors.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import ClusterRemove from '../../src/cli/commands/cluster/remove.js';
-import type { ClusterReport } from '../../src/reports/cluster-report.js';
-import { newMap } from '../cluster/some-maps.js';
+import { ClientServer } from '../../src/net/grpc/client-server.js';
+import type { ClusterReport } from '../../src/service/reports/cluster-report.js';
+import { newMap } from '../core/cluster/some-maps.js';
 import { FakeCache, NO_ADMIN } from '../support/fake-cache.js';
 import { clusterOf, transferTo } from './some-reports.js';
 

@@ -1,13 +1,13 @@
 import { describe, expect, test } from 'vitest';
-import type { ClusterReport, NodeReport } from '../../src/reports/cluster-report.js';
-import { faultToleranceOf, reportsLoss } from '../../src/reports/status/cluster-state.js';
-import { healthOf } from '../../src/reports/status/health.js';
 import { mapTable } from '../../src/cli/tables/map-table.js';
 import { statusTable } from '../../src/cli/tables/status-table.js';
-import { summary } from '../../src/reports/status/sentences.js';
-import { reportMap, type MapReport } from '../../src/cluster/map/map-report.js';
-import { EMPTY_MAP } from '../../src/cluster/map/cluster-map.js';
-import { groupOf, incarnationOf, newMap, node as nodeId } from '../cluster/some-maps.js';
+import { EMPTY_MAP } from '../../src/core/cluster/map/cluster-map.js';
+import { reportMap, type MapReport } from '../../src/core/cluster/map/map-report.js';
+import type { ClusterReport, NodeReport } from '../../src/service/reports/cluster-report.js';
+import { faultToleranceOf, reportsLoss } from '../../src/service/reports/status/cluster-state.js';
+import { healthOf } from '../../src/service/reports/status/health.js';
+import { summary } from '../../src/service/reports/status/sentences.js';
+import { groupOf, incarnationOf, newMap, node as nodeId } from '../core/cluster/some-maps.js';
 
 const CLUSTER_ID = '0123456789abcdef0123456789abcdef';
 const KIB = 1024;

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import type { ClusterReport } from '../../src/reports/cluster-report.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { ReportSource } from '../../src/cli/report-source.js';
-import { newMap } from '../cluster/some-maps.js';
+import type { ClusterReport } from '../../src/service/reports/cluster-report.js';
+import { newMap } from '../core/cluster/some-maps.js';
 import { clusterOf, DOWN } from './some-reports.js';
 
 const KNOWS = clusterOf(newMap(2, 1));

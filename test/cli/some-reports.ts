@@ -1,8 +1,13 @@
 /** Sample status reports of three-node clusters, for tests of how they are displayed. */
-import type { ClusterReport, EccNodeReport, NodeReport, TransferReport } from '../../src/reports/cluster-report.js';
-import type { ClusterMap } from '../../src/cluster/map/cluster-map.js';
-import { reportMap } from '../../src/cluster/map/map-report.js';
-import { incarnationOf } from '../cluster/some-maps.js';
+import type { ClusterMap } from '../../src/core/cluster/map/cluster-map.js';
+import { reportMap } from '../../src/core/cluster/map/map-report.js';
+import type {
+  ClusterReport,
+  EccNodeReport,
+  NodeReport,
+  TransferReport,
+} from '../../src/service/reports/cluster-report.js';
+import { incarnationOf } from '../core/cluster/some-maps.js';
 
 type Changes = Readonly<Record<number, Partial<NodeReport>>>;
 

@@ -1,10 +1,10 @@
 /** Tests the client library's `publish` and `subscribe` against real node ports. */
 import { afterEach, expect, test } from 'vitest';
-import { ClientServer } from '../../src/grpc/client-server.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import { DcacheClient } from '../../src/client/client.js';
 import { bufferCodec, jsonCodec } from '../../src/client/codec.js';
-import type { User } from '../../src/cluster/users/users.js';
+import type { User } from '../../src/core/cluster/users/users.js';
+import { ClientServer } from '../../src/net/grpc/client-server.js';
 import { Access } from '../../src/service/access.js';
 import { TopologyUpdates } from '../../src/service/topology.js';
 import { FakeCache, NO_ADMIN } from '../support/fake-cache.js';

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
 import { DcacheClient } from '../../src/client/client.js';
-import { partitionOfSlot, slotOf } from '../../src/cluster/slots.js';
+import { partitionOfSlot, slotOf } from '../../src/core/cluster/slots.js';
 import { FakeNode, mapAnswers } from '../support/fake-node.js';
 import { eccTopology } from '../support/topology.js';
 import { waitFor } from '../support/wait-for.js';

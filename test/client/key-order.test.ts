@@ -1,9 +1,9 @@
 /** Tests the order of one client's writes to one key when an earlier write takes longer. */
 import { afterEach, expect, test } from 'vitest';
-import { DcacheClient } from '../../src/client/client.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';
-import type { KvRequest } from '../../src/store/requests.js';
+import { DcacheClient } from '../../src/client/client.js';
+import type { KvRequest } from '../../src/core/store/requests.js';
 import { FakeNode, mapAnswers } from '../support/fake-node.js';
 
 const LARGE = 'x'.repeat(LIMITS.largeValueBytes + 1);

@@ -1,9 +1,9 @@
 /** Tests the two transports from a client to a node: the link and the Session. */
 import { afterEach, expect, test, vi } from 'vitest';
-import { FirstCluster } from '../../src/grpc/cluster-bond.js';
-import { type Dialer, PLAIN } from '../../src/security/dialer.js';
 import { NodeClient } from '../../src/client/node-client.js';
-import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../src/store/requests.js';
+import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../src/core/store/requests.js';
+import { FirstCluster } from '../../src/net/grpc/cluster-pin.js';
+import { type Dialer, PLAIN } from '../../src/net/security/dialer.js';
 import { FakeNode, mapAnswers } from '../support/fake-node.js';
 import { raftTopology } from '../support/topology.js';
 import { waitFor } from '../support/wait-for.js';

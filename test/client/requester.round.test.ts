@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { SilentAddress } from '../../src/grpc/channel.js';
 import { DcacheError, type ErrorCode } from '../../src/base/errors.js';
 import { Round } from '../../src/client/requester.js';
+import { SilentAddress } from '../../src/net/grpc/channel.js';
 
 function roundOf(...codes: ErrorCode[]): Round {
   const round = new Round();

@@ -1,10 +1,10 @@
 /** Formats the core's values as etcd/raft prints its own. */
 import { assertNever } from '../../src/base/assert.js';
-import { decodeConfChange } from '../../src/raft/conf-change.js';
-import type { PeerMessage, StorageAppend, StorageApply, StorageResponse } from '../../src/raft/messages.js';
-import type { ReadState, Ready, Role, SoftState } from '../../src/raft/ready.js';
-import type { PeerStatus } from '../../src/raft/status.js';
-import type { ConfState, Entry, HardState, Snapshot } from '../../src/raft/types.js';
+import { decodeConfChange } from '../../src/core/raft/conf-change.js';
+import type { PeerMessage, StorageAppend, StorageApply, StorageResponse } from '../../src/core/raft/messages.js';
+import type { ReadState, Ready, Role, SoftState } from '../../src/core/raft/ready.js';
+import type { PeerStatus } from '../../src/core/raft/status.js';
+import type { ConfState, Entry, HardState, Snapshot } from '../../src/core/raft/types.js';
 
 export type AnyMessage = PeerMessage | StorageAppend | StorageApply | StorageResponse;
 

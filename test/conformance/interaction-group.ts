@@ -2,7 +2,7 @@
  * Holds the nodes of a script and the messages in flight between them, and implements the steps that commands trigger.
  * Nothing advances by itself, and everything that happens is printed.
  */
-import type { PeerMessage, Refusal, StorageResponse } from '../../src/raft/messages.js';
+import type { PeerMessage, Refusal, StorageResponse } from '../../src/core/raft/messages.js';
 import {
   describeEntry,
   describeMessage,

@@ -3,12 +3,12 @@
  * state machine.
  */
 import { concatBytes, EMPTY_BYTES } from '../../src/base/bytes.js';
-import { decodeConfChange } from '../../src/raft/conf-change.js';
-import type { RaftConfig } from '../../src/raft/config.js';
+import { decodeConfChange } from '../../src/core/raft/conf-change.js';
+import type { RaftConfig } from '../../src/core/raft/config.js';
+import type { StorageAppend, StorageApply } from '../../src/core/raft/messages.js';
+import { RawNode } from '../../src/core/raft/raw-node.js';
+import type { Entry, Snapshot } from '../../src/core/raft/types.js';
 import { MemoryStorage } from '../support/memory-storage.js';
-import type { StorageAppend, StorageApply } from '../../src/raft/messages.js';
-import { RawNode } from '../../src/raft/raw-node.js';
-import type { Entry, Snapshot } from '../../src/raft/types.js';
 
 /** Its snapshot is the newest state of its node, as if one were taken after every entry. */
 class SnapshottingStorage extends MemoryStorage {

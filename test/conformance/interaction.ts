@@ -1,10 +1,10 @@
 /** Interprets the language of the interaction scripts, mapping each command to steps of the group of nodes. */
 import { EMPTY_BYTES } from '../../src/base/bytes.js';
 import { Prng } from '../../src/base/prng.js';
-import type { ConfChange, Transition } from '../../src/raft/conf-change.js';
-import type { RaftConfig } from '../../src/raft/config.js';
-import type { ProposalResult } from '../../src/raft/messages.js';
-import { EMPTY_CONF_STATE, type Snapshot } from '../../src/raft/types.js';
+import type { ConfChange, Transition } from '../../src/core/raft/conf-change.js';
+import type { RaftConfig } from '../../src/core/raft/config.js';
+import type { ProposalResult } from '../../src/core/raft/messages.js';
+import { EMPTY_CONF_STATE, type Snapshot } from '../../src/core/raft/types.js';
 import { InteractionGroup, PROPOSAL_DROPPED } from './interaction-group.js';
 import { InteractionNode } from './interaction-node.js';
 import { parseCommand, type Argument, type Directive } from './script.js';

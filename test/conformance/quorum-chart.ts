@@ -2,7 +2,7 @@
  * Runs the quorum scripts. `committed` charts the known indexes and the committed index, and `vote` reports the state
  * of an election.
  */
-import { majorityIndex, majorityVote, quorumIndex, quorumVote, type VoteResult } from '../../src/raft/quorum.js';
+import { majorityIndex, majorityVote, quorumIndex, quorumVote, type VoteResult } from '../../src/core/raft/quorum.js';
 import type { Argument, Directive } from './script.js';
 
 const RESULTS: Record<VoteResult, string> = { pending: 'VotePending', lost: 'VoteLost', won: 'VoteWon' };

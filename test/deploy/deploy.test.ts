@@ -3,9 +3,9 @@ import { readFileSync } from 'node:fs';
 import { Parser } from '@oclif/core';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
-import { ROUTES } from '../../src/http/http-server.js';
 import { nodeFlags, nodeOptions } from '../../src/cli/flags/node-flags.js';
-import { type NodeConfig, resolveConfig } from '../../src/node/config.js';
+import { ROUTES } from '../../src/net/http/http-server.js';
+import { type NodeConfig, resolveConfig } from '../../src/node/config/config.js';
 
 interface Service {
   readonly image: string;

@@ -8,10 +8,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
-import { renderRecorded } from '../../src/metrics/exposition.js';
-import { MetricsRecorder } from '../../src/metrics/recorder.js';
 import { ERROR_CODES } from '../../src/base/errors.js';
 import { METRICS } from '../../src/base/metrics.js';
+import { renderRecorded } from '../../src/platform/metrics/exposition.js';
+import { MetricsRecorder } from '../../src/platform/metrics/recorder.js';
 import { needs } from '../support/requirements.js';
 
 interface Rule {

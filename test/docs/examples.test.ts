@@ -7,7 +7,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import ts from 'typescript';
 import { describe, expect, test } from 'vitest';
-import { parseConfig } from '../../src/node/config-file.js';
+import { parseConfig } from '../../src/node/config/config-file.js';
 import { blocksOf, PAGES, proseOf, read, ROOT } from './pages.js';
 
 interface Flag {

@@ -1,6 +1,6 @@
 /** Runs the suite's cluster as real processes, whose nodes can be killed. */
-import type { ClusterReport } from '../../src/reports/cluster-report.js';
 import type { Mode } from '../../src/base/ids.js';
+import type { ClusterReport } from '../../src/service/reports/cluster-report.js';
 import { ProcessCluster, type ClusterShape, type NodeFlags } from '../support/process-cluster.js';
 import type { ClusterUnderTest } from './context.js';
 

@@ -5,17 +5,17 @@
  */
 import { afterAll, beforeAll, describe } from 'vitest';
 import { badInput } from './bad-input.js';
+import { valuesInTheMaking } from './computed-values.js';
 import { ALL, LESS, type ClusterUnderTest, type KvContext } from './context.js';
+import { WhatWasThere, whatWasThere } from './earlier-values.js';
 import { hashes } from './hashes.js';
 import { lifetimes } from './lifetimes.js';
 import { manyKeys } from './many-keys.js';
 import { numbersAndAppends } from './numbers-and-appends.js';
+import { ProtocolClients } from './protocol-clients.js';
 import { PROTOCOLS, type Protocol } from './protocols.js';
-import { ProtocolClients } from './speaker.js';
 import { transactions } from './transactions.js';
 import { values } from './values.js';
-import { valuesInTheMaking } from './values-in-the-making.js';
-import { WhatWasThere, whatWasThere } from './what-was-there.js';
 import { wire } from './wire.js';
 
 export interface Conformance {

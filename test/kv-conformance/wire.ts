@@ -4,11 +4,11 @@
  */
 import { credentials, Client, Metadata, status, type ServiceError } from '@grpc/grpc-js';
 import { afterAll, expect, test } from 'vitest';
-import { KvDefinition } from '../../src/grpc/generated/dcache/v1/kv.js';
-import { serviceDefinition } from '../../src/grpc/service-definition.js';
 import { EMPTY_BYTES } from '../../src/base/bytes.js';
 import { ERRORS, type ErrorCode } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';
+import { KvDefinition } from '../../src/net/grpc/generated/dcache/v1/kv.js';
+import { serviceDefinition } from '../../src/net/grpc/service-definition.js';
 import { sealCursor } from '../../src/service/sealed-cursor.js';
 import { freshKey, type KvContext, needsFullSize } from './context.js';
 

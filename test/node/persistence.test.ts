@@ -3,13 +3,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, expect, test, vi } from 'vitest';
 import { NULL_LOGGER } from '../../src/base/log.js';
+import type { GroupImage } from '../../src/core/replication/group-image.js';
+import { SegmentCandidates } from '../../src/core/replication/resync/reusable-segments.js';
 import { Persistence } from '../../src/node/persistence.js';
-import type { GroupImage } from '../../src/replication/group-image.js';
-import { lackOfDisk } from '../../src/reports/status/sentences.js';
-import { incarnationOf } from '../cluster/some-maps.js';
+import { lackOfDisk } from '../../src/service/reports/status/sentences.js';
+import { incarnationOf } from '../core/cluster/some-maps.js';
+import { someImage } from '../core/replication/some-images.js';
 import { until } from '../support/until.js';
-import { someImage } from '../replication/some-images.js';
-import { SegmentCandidates } from '../../src/replication/reusable-segments.js';
 
 /** One shard of 4 KiB. */
 const IMAGE: GroupImage = { ...someImage(), partitions: [], kept: new SegmentCandidates() };

@@ -7,17 +7,17 @@
  *
  * Numbers are varints. Each piece holds whole records, but a reader must accept a split at any offset.
  */
-import { type Collection, collectionNumber, collectionOf } from '../../src/store/collection.js';
 import { ByteReader, MalformedBytes } from '../../src/base/byte-reader.js';
 import { ByteWriter } from '../../src/base/byte-writer.js';
 import { concatBytes, copyBytes, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../src/base/bytes.js';
-import type { StoreRestore, StoreSnapshot } from '../../src/store/store.js';
+import { type Collection, collectionNumber, collectionOf } from '../../src/core/store/collection.js';
+import type { StoreRestore, StoreSnapshot } from '../../src/core/store/store.js';
 
 const FORMAT = 2;
 const PIECE_BYTES = 256 * 1024;
 
 export interface MapRecord {
-  /** For a hash, the value holds its fields (hashes/fields.ts). */
+  /** For a hash, the value holds its fields (collections/fields.ts). */
   readonly value: Uint8Array;
   readonly of?: Collection;
   readonly version: number;

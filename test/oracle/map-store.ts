@@ -10,17 +10,17 @@ import { assertNever } from '../../src/base/assert.js';
 import { concatBytes, copyBytes, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../src/base/bytes.js';
 import { Fnv32 } from '../../src/base/fnv.js';
 import { LIMITS } from '../../src/base/limits.js';
-import { lengthRefusal, overwritten } from '../../src/store/commands/append.js';
-import { partOf } from '../../src/store/commands/get.js';
-import { added, incremented } from '../../src/store/commands/increment.js';
-import { isUnchanged, transactionRefusal } from '../../src/store/commands/transaction.js';
-import { conditionHolds, expiryOf, mayEndAt, timeLeftMs } from '../../src/store/commands/write-options.js';
-import { ALL_DATABASES, databaseOf, DATABASES } from '../../src/store/databases.js';
-import { encodeFields, fieldsIn } from '../../src/store/hashes/fields.js';
-import { encodeAny, encodeValues, pageOf } from '../../src/store/hashes/hash-answers.js';
-import { type LoggedWrite, UPLOAD_GONE } from '../../src/store/log/logged-writes.js';
-import { encodeInteger } from '../../src/store/number-values.js';
-import { type MemoryRules, NO_CAP } from '../../src/store/reclaim/memory-cap.js';
+import { encodeFields, fieldsIn } from '../../src/core/store/collections/fields.js';
+import { encodeAny, encodeValues, pageOf } from '../../src/core/store/collections/hash-answers.js';
+import { ALL_DATABASES, databaseOf, DATABASES } from '../../src/core/store/databases.js';
+import { type LoggedWrite, UPLOAD_GONE } from '../../src/core/store/log/logged-writes.js';
+import { encodeInteger } from '../../src/core/store/number-values.js';
+import { lengthRefusal, overwritten } from '../../src/core/store/operations/append.js';
+import { partOf } from '../../src/core/store/operations/get.js';
+import { added, incremented } from '../../src/core/store/operations/increment.js';
+import { isUnchanged, transactionRefusal } from '../../src/core/store/operations/transaction.js';
+import { conditionHolds, expiryOf, mayEndAt, timeLeftMs } from '../../src/core/store/operations/write-options.js';
+import { type MemoryRules, NO_CAP } from '../../src/core/store/reclaim/memory-cap.js';
 import {
   isWrite,
   type KeyReply,
@@ -32,9 +32,9 @@ import {
   type WriteReply,
   type WriteRequest,
   wrongType,
-} from '../../src/store/requests.js';
-import { LoggedBatches } from '../../src/store/staged/logged-batches.js';
-import type { KvStore, StoreRestore, StoreSnapshot, StoreStats } from '../../src/store/store.js';
+} from '../../src/core/store/requests.js';
+import { LoggedBatches } from '../../src/core/store/staged/logged-batches.js';
+import type { KvStore, StoreRestore, StoreSnapshot, StoreStats } from '../../src/core/store/store.js';
 import { Heap } from './heap.js';
 import { type MapRecord, MapStoreRestore, MapStoreSnapshot, type MapStoreState } from './map-store-snapshot.js';
 interface Expiry {

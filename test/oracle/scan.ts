@@ -3,9 +3,9 @@
  * visited. A key keeps its tag across writes, moves and restarts, so a key that exists throughout the scan is returned
  * exactly once. All keys with the same tag are in one page.
  */
-import { IndexCursor } from '../../src/store/index/hash-index.js';
-import { RECORD_FRAGMENT, type RecordView } from '../../src/store/segments/record.js';
-import type { SegmentStore } from '../../src/store/segments/segment-store.js';
+import { IndexCursor } from '../../src/core/store/index/hash-index.js';
+import { RECORD_FRAGMENT, type RecordView } from '../../src/core/store/segments/record.js';
+import type { SegmentStore } from '../../src/core/store/segments/segment-store.js';
 
 /** Every tag up to this one has been visited. It is valid only for stores with the same hash seed. */
 export type ScanCursor = number;

@@ -1,6 +1,6 @@
 /** Tests machines whose clocks are stepped, or are paused together with the machine. */
 import { describe, expect, test } from 'vitest';
-import { CLOCK_TOLERANCE_MS } from '../../src/store/log/log-clock.js';
+import { CLOCK_TOLERANCE_MS } from '../../src/core/store/log/log-clock.js';
 import { NodeClocks } from '../support/node-clocks.js';
 import type { ClusterShape, NodeFlags } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';

@@ -10,7 +10,7 @@ import type { Child } from '../support/child.js';
 import { DCACHE } from '../support/process-cluster.js';
 import { NEEDS_LINUX } from '../support/requirements.js';
 import { beforeTimeout, LONG_TIMEOUT_MS } from '../support/wait-for.js';
-import { isAlive, portsInUse, takeDefaultPorts, useDefaultLayout } from './default-places.js';
+import { isAlive, portsInUse, takeDefaultPorts, useDefaultLayout } from './default-ports.js';
 import { untilRedundant } from './ecc-scene.js';
 import { playScene } from './harness.js';
 import { Load } from './load/load.js';

@@ -1,7 +1,7 @@
 /** Tests the memory limit of ecc mode with real processes, by filling a cluster completely and freeing memory again. */
 import { expect } from 'vitest';
-import type { ClusterReport } from '../../src/reports/cluster-report.js';
 import type { DcacheClient } from '../../src/client/client.js';
+import type { ClusterReport } from '../../src/service/reports/cluster-report.js';
 import type { ClusterShape } from '../support/process-cluster.js';
 import { retryTransient } from '../support/retry-transient.js';
 import { eccScene, untilRedundant } from './ecc-scene.js';

@@ -3,8 +3,8 @@
  * overwritten repeatedly.
  */
 import { expect } from 'vitest';
-import type { NodeReport } from '../../src/reports/cluster-report.js';
 import type { DcacheClient } from '../../src/client/client.js';
+import type { NodeReport } from '../../src/service/reports/cluster-report.js';
 import { eccScene, placesByNode, setAll, untilRedundant, untilWritten } from './ecc-scene.js';
 import { readAll, type Scene } from './harness.js';
 

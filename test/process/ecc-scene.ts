@@ -2,10 +2,10 @@
 import { test } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
 import type { DcacheClient } from '../../src/client/client.js';
-import type { ClusterReport } from '../../src/reports/cluster-report.js';
-import type { PartitionName } from '../../src/cluster/map/cluster-map.js';
-import { shardPositionsHeld } from '../../src/cluster/placement/shard-counts.js';
-import { partitionOfSlot, slotOf } from '../../src/cluster/slots.js';
+import type { PartitionName } from '../../src/core/cluster/map/cluster-map.js';
+import { shardPositionsHeld } from '../../src/core/cluster/placement/shard-counts.js';
+import { partitionOfSlot, slotOf } from '../../src/core/cluster/slots.js';
+import type { ClusterReport } from '../../src/service/reports/cluster-report.js';
 import { isRedundant, type ClusterShape } from '../support/process-cluster.js';
 import { playScene, SCENE_TIMEOUT_MS, type Scene } from './harness.js';
 

@@ -4,8 +4,8 @@
  */
 import { test } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
-import type { NodeReport } from '../../src/reports/cluster-report.js';
 import { DcacheClient } from '../../src/client/client.js';
+import type { NodeReport } from '../../src/service/reports/cluster-report.js';
 import type { ChildOptions } from '../support/child.js';
 import { commandHere } from '../support/command-here.js';
 import { ProcessCluster, type ClusterShape } from '../support/process-cluster.js';

@@ -3,9 +3,9 @@
  * election occurs.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { fetchClusterReport } from '../../src/grpc/cluster-client.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { bufferCodec, DcacheClient } from '../../src/index.js';
+import { fetchClusterReport } from '../../src/net/grpc/cluster-client.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 
 let cluster: ProcessCluster;

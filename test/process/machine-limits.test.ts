@@ -6,7 +6,7 @@ import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { parseAddress } from '../../src/base/address.js';
-import { planConnections } from '../../src/security/connection-limits.js';
+import { planConnections } from '../../src/net/security/connection-limits.js';
 import type { Child, ChildOptions } from '../support/child.js';
 import { DCACHE, type ClusterShape } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';

@@ -2,7 +2,7 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import type { ClusterReport } from '../../src/reports/cluster-report.js';
+import type { ClusterReport } from '../../src/service/reports/cluster-report.js';
 import { getText, scene, setText } from './harness.js';
 
 const sizeOf = (report: ClusterReport | undefined): number | undefined => report?.nodes[0]?.clusterSize;

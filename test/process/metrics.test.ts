@@ -1,7 +1,7 @@
 /** Tests the metrics that real nodes report. */
 import { expect, test } from 'vitest';
 import { METRIC_NAMES, METRICS, type MetricName } from '../../src/base/metrics.js';
-import type { ClusterReport } from '../../src/reports/cluster-report.js';
+import type { ClusterReport } from '../../src/service/reports/cluster-report.js';
 import type { ClusterShape, NodeFlags } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { playScene } from './harness.js';

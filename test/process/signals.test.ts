@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { beforeAll, expect } from 'vitest';
 import type { Child } from '../support/child.js';
 import { retryTransient } from '../support/retry-transient.js';
-import { isAlive, takeDefaultPorts, useDefaultLayout } from './default-places.js';
+import { isAlive, takeDefaultPorts, useDefaultLayout } from './default-ports.js';
 import { eccScene, untilRedundant } from './ecc-scene.js';
 import { readAll, type Scene } from './harness.js';
 

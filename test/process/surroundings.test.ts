@@ -195,7 +195,7 @@ describe('the first process of a container', needs('root, for a PID namespace', 
   });
 
   test('exits on a later signal while it is stopping', async () => {
-    const module = pathToFileURL(join(DCACHE, '../../dist/system/stop-signals.js')).href;
+    const module = pathToFileURL(join(DCACHE, '../../dist/platform/system/stop-signals.js')).href;
     const program = `(await import('${module}')).handleStopSignals({ onStop() {} }); setInterval(() => {}, 1000); console.log('ready')`;
     const args = ['--pid', '--fork', '--kill-child', process.execPath, '--input-type=module', '-e', program];
     const { child, ended } = start('unshare', args, 'pipe');

@@ -1,8 +1,8 @@
 /** Tests the output of `cluster status --watch` and `doctor` while the cluster changes. */
 import { expect } from 'vitest';
 import type { Finding } from '../../src/cli/doctor/finding.js';
-import type { ClusterReport } from '../../src/reports/cluster-report.js';
-import type { Overview } from '../../src/reports/status/overview.js';
+import type { ClusterReport } from '../../src/service/reports/cluster-report.js';
+import type { Overview } from '../../src/service/reports/status/overview.js';
 import { scene, type Scene } from './harness.js';
 
 /** Reports of `status --watch --json`, or the errors that it showed instead. */

@@ -1,8 +1,8 @@
 /** Tests that the removal of a machine with workers can be completed after the Raft leader has died during it. */
 import { expect } from 'vitest';
-import type { ClusterReport } from '../../src/reports/cluster-report.js';
-import { machineOf } from '../../src/reports/status/machines.js';
-import { placesLeft } from '../../src/reports/status/node-places.js';
+import type { ClusterReport } from '../../src/service/reports/cluster-report.js';
+import { machineOf } from '../../src/service/reports/status/machines.js';
+import { placesLeft } from '../../src/service/reports/status/node-positions.js';
 import { UNHURRIED } from '../kv-conformance/processes.js';
 import { eccScene, setAll, untilRedundant } from './ecc-scene.js';
 import { readAll, type Scene } from './harness.js';

@@ -1,7 +1,7 @@
 /** Tests that the workers of `node start --workers` act and fail as one machine. */
 import { expect } from 'vitest';
-import type { ClusterReport } from '../../src/reports/cluster-report.js';
-import { machineOf } from '../../src/reports/status/machines.js';
+import type { ClusterReport } from '../../src/service/reports/cluster-report.js';
+import { machineOf } from '../../src/service/reports/status/machines.js';
 import { eccScene, setAll, untilRedundant } from './ecc-scene.js';
 import { readAll } from './harness.js';
 

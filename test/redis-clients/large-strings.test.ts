@@ -3,7 +3,7 @@ import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { startRedisServers } from '../../src/bench/rivals/redis.js';
-import { patterned } from '../store/store-fixture.js';
+import { patterned } from '../core/store/store-fixture.js';
 import type { ProcessCluster } from '../support/process-cluster.js';
 import { SHAPES, startUnhurried } from './redis-cluster.js';
 

@@ -1,6 +1,6 @@
 /** Starts clusters that run every command as a staged batch, and writes to their keys concurrently. */
 import { expect } from 'vitest';
-import { STAGE_EVERYTHING_VARIABLE } from '../../src/node/stage-everything.js';
+import { STAGE_EVERYTHING_VARIABLE } from '../../src/node/config/stage-everything.js';
 import { UNHURRIED } from '../kv-conformance/processes.js';
 import { type ClusterShape, ProcessCluster } from '../support/process-cluster.js';
 import { lastReply } from '../support/redis-replies.js';

@@ -3,11 +3,11 @@
  * user's permissions.
  */
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { FEATURE_VERSIONS } from '../../src/compat/features.js';
+import { FEATURE_VERSIONS } from '../../src/base/features.js';
+import { databaseOf, nameOf } from '../../src/core/store/databases.js';
+import { isWrite, type KvRequest } from '../../src/core/store/requests.js';
+import { SegmentKvStore } from '../../src/core/store/segment-kv-store.js';
 import { Access } from '../../src/service/access.js';
-import { databaseOf, nameOf } from '../../src/store/databases.js';
-import { isWrite, type KvRequest } from '../../src/store/requests.js';
-import { SegmentKvStore } from '../../src/store/segment-kv-store.js';
 import { FakeRedisPort } from '../support/fake-redis-port.js';
 import type { RedisSocket } from '../support/redis-socket.js';
 

@@ -123,7 +123,7 @@ describe('generated files', () => {
     const schema = 'syntax = "proto3";\npackage scratch.v1;\nmessage Note {\n  bytes text = 1;\n}\n';
     mkdirSync(join(clone, 'proto/scratch/v1'), { recursive: true });
     writeFileSync(join(clone, 'proto/scratch/v1/note.proto'), schema);
-    const generated = 'src/grpc/generated/scratch/v1/note.ts';
+    const generated = 'src/net/grpc/generated/scratch/v1/note.ts';
     expect(run('bin/generate.mjs', '--check').output).toContain(generated);
     run('bin/generate.mjs');
     expect(readFileSync(join(clone, generated), 'utf8')).toContain('text: Uint8Array;');

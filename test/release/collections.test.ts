@@ -3,7 +3,7 @@
  * node runs a command. Afterwards that release's `kv dump` still reads them.
  */
 import { describe, expect, test } from 'vitest';
-import { NEWEST_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
+import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
 import { SHAPES } from '../redis-clients/redis-cluster.js';
 import { type Decoded, lastReply, scalarsOf } from '../support/redis-replies.js';
 import { RedisSocket } from '../support/redis-socket.js';

@@ -1,9 +1,9 @@
 /** Runs clusters in which each node can be set to run an earlier release or this build. */
 import { join } from 'node:path';
-import { NEWEST_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
+import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
+import { Scene } from '../process/harness.js';
 import type { Child, ChildOptions } from '../support/child.js';
 import { DCACHE, type ClusterShape } from '../support/process-cluster.js';
-import { Scene } from '../process/harness.js';
 import type { Release } from './releases.js';
 
 export type Program = 'this build' | 'old release';

@@ -3,7 +3,7 @@
  * has installed.
  */
 import { listReleases, releaseFolder } from '../../bin/tooling/releases.mjs';
-import { CLUSTER_VERSIONS } from '../../src/cluster/cluster-version.js';
+import { CLUSTER_VERSIONS } from '../../src/core/cluster/cluster-version.js';
 
 export interface Release {
   /** As in package.json. */

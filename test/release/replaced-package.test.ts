@@ -4,8 +4,8 @@
 import { join } from 'node:path';
 import { Client, credentials } from '@grpc/grpc-js';
 import { beforeAll, expect, test } from 'vitest';
-import { NEWEST_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
-import { takeDefaultPorts, useDefaultLayout } from '../process/default-places.js';
+import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
+import { takeDefaultPorts, useDefaultLayout } from '../process/default-ports.js';
 import { RS_3_2 } from '../process/ecc-scene.js';
 import { Load } from '../process/load/load.js';
 import type { Child } from '../support/child.js';

@@ -1,6 +1,6 @@
 /** The scenario of the rolling upgrade tests: an upgrade from an earlier release to this build loses no data. */
 import { describe, expect, test } from 'vitest';
-import { NEWEST_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
+import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
 import { Contention } from '../process/load/contention.js';
 import { Load } from '../process/load/load.js';
 import { Transactions } from '../process/load/transactions.js';

@@ -1,10 +1,11 @@
 /** Tests authorization, and what happens to connections whose user changes. */
 import { describe, expect, test } from 'vitest';
-import { PasswordLogins } from '../../src/security/logins.js';
-import { hashPassword } from '../../src/security/passwords.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
-import type { PasswordHash, Role, User } from '../../src/cluster/users/users.js';
+import type { PasswordHash, Role, User } from '../../src/core/cluster/users/users.js';
+import { ALWAYS, FOREVER, type KvRequest } from '../../src/core/store/requests.js';
+import { PasswordLogins } from '../../src/net/security/logins.js';
+import { hashPassword } from '../../src/net/security/passwords.js';
 import {
   Access,
   UNRESTRICTED_IDENTITY,
@@ -13,7 +14,6 @@ import {
   type Identity,
 } from '../../src/service/access.js';
 import { FakeCache } from '../support/fake-cache.js';
-import { ALWAYS, FOREVER, type KvRequest } from '../../src/store/requests.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const get = (key: string): KvRequest => ({ type: 'get', key: bytes(key) });

@@ -1,15 +1,15 @@
 import { expect, test } from 'vitest';
 import { Captures } from '../../src/actors/data/capture.js';
-import { eventLoopScheduler } from '../../src/actors/runtime/scheduler.js';
 import { fromLatin1 } from '../../src/base/bytes.js';
 import { LeftOut } from '../../src/base/left-out.js';
-import { ValuePacker } from '../../src/compression/value-packer.js';
+import { eventLoopScheduler } from '../../src/base/scheduling/scheduler.js';
+import { ValuePacker } from '../../src/core/compression/value-packer.js';
+import { recordsUnder } from '../../src/core/store/collections/bucket-records.js';
+import { seedOfCluster, SipKeyHash } from '../../src/core/store/index/key-hash.js';
+import { SegmentStore } from '../../src/core/store/segments/segment-store.js';
 import { SpooledCapture } from '../../src/redis/backup/spooled-capture.js';
 import type { CaptureStep } from '../../src/service/capture-messages.js';
 import { collectCapture } from '../../src/service/collect-capture.js';
-import { recordsUnder } from '../../src/store/hashes/bucket-records.js';
-import { seedOfCluster, SipKeyHash } from '../../src/store/index/key-hash.js';
-import { SegmentStore } from '../../src/store/segments/segment-store.js';
 import { memorySpool, stringsIn } from '../support/memory-spool.js';
 
 const NOW_MS = 5_000;

@@ -2,9 +2,9 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { scanAll } from '../../src/actors/ecc/ecc-router.js';
+import { decodePosition, encodePosition } from '../../src/core/store/scan/scan-cursor.js';
+import type { ScanReply, ScanRequest } from '../../src/core/store/scan/scan-page.js';
 import { numberedScan, type NumberedPage, type ScanSpace } from '../../src/service/numbered-scan.js';
-import type { ScanReply, ScanRequest } from '../../src/store/scan/scan-page.js';
-import { decodePosition, encodePosition } from '../../src/store/scan/scan-cursor.js';
 
 const NO_BYTES = new Uint8Array();
 
@@ -13,7 +13,7 @@ interface Key {
   readonly name: string;
 }
 
-/** Pages as src/store/scan/scan-page.ts makes them: they may end between two keys of one tag. */
+/** Pages as src/core/store/scan/scan-page.ts makes them: they may end between two keys of one tag. */
 function pageOf(keys: readonly Key[], { cursor, limit }: ScanRequest): ScanReply {
   const { tag, after } = decodePosition(cursor);
   const walked = Buffer.from(after).toString();

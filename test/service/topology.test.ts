@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import type { NodeId } from '../../src/base/ids.js';
-import type { ClusterView } from '../../src/cluster/view.js';
+import type { ClusterView } from '../../src/core/cluster/view.js';
 import { topologyOf } from '../../src/service/topology.js';
-import { applyAll, incarnationOf, newMap } from '../cluster/some-maps.js';
-import { CLUSTER, member } from '../cluster/some-members.js';
+import { applyAll, incarnationOf, newMap } from '../core/cluster/some-maps.js';
+import { CLUSTER, member } from '../core/cluster/some-members.js';
 
 const members = [1, 2, 3].map((raftId) => ({ ...member(raftId), clientAddress: `h${raftId}:1` }));
 const VIEW: ClusterView = {

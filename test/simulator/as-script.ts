@@ -5,11 +5,11 @@
 import { assert } from '../../src/base/assert.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
+import type { KvReply, KvRequest } from '../../src/core/store/requests.js';
+import { asLongProgram, type ScriptEngine } from '../../src/core/store/scripts.js';
+import type { KeyWatch } from '../../src/core/store/watch/key-watch.js';
 import { NodeScripts } from '../../src/redis/scripts/node-scripts.js';
 import { encodeProgram } from '../../src/redis/scripts/program.js';
-import type { KvReply, KvRequest } from '../../src/store/requests.js';
-import { asLongProgram, type ScriptEngine } from '../../src/store/scripts.js';
-import type { KeyWatch } from '../../src/store/watch/key-watch.js';
 import type { Rephrased } from './rephrase.js';
 
 /** All simulated nodes share it, since they run one at a time and it keeps no state between scripts. */

@@ -1,9 +1,9 @@
 /** Turns programs into staged batches. The simulator's steps are tiny (piece-sizes.ts), so each takes several entries. */
+import { appliedVersion, featuresOf } from '../../src/base/features.js';
 import { finished } from '../../src/base/paced.js';
-import { appliedVersion, featuresOf } from '../../src/compat/features.js';
-import type { KvRequest } from '../../src/store/requests.js';
-import { isLongScript, isScripted, type ScriptedTransaction } from '../../src/store/scripts.js';
-import { asStagedProgram } from '../../src/store/staged/staged-program.js';
+import type { KvRequest } from '../../src/core/store/requests.js';
+import { isLongScript, isScripted, type ScriptedTransaction } from '../../src/core/store/scripts.js';
+import { asStagedProgram } from '../../src/core/store/staged/staged-program.js';
 import type { World } from './world.js';
 
 export function asStaged(request: ScriptedTransaction): ScriptedTransaction {

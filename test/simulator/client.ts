@@ -5,13 +5,13 @@
  */
 import { assert } from '../../src/base/assert.js';
 import { asDcacheError, DcacheError } from '../../src/base/errors.js';
+import { featuresOf } from '../../src/base/features.js';
 import type { Prng } from '../../src/base/prng.js';
-import { featuresOf } from '../../src/compat/features.js';
-import { FirstCluster } from '../../src/grpc/cluster-bond.js';
+import { isWrite, type KvReply, type KvRequest } from '../../src/core/store/requests.js';
+import { isLongScript, isScripted } from '../../src/core/store/scripts.js';
+import { STANDARD_LAYOUT } from '../../src/core/store/segments/layout.js';
+import { FirstCluster } from '../../src/net/grpc/cluster-pin.js';
 import type { Ask } from '../../src/service/ask.js';
-import { isWrite, type KvReply, type KvRequest } from '../../src/store/requests.js';
-import { isLongScript, isScripted } from '../../src/store/scripts.js';
-import { STANDARD_LAYOUT } from '../../src/store/segments/layout.js';
 import type { KvResult } from '../checker/kv-model.js';
 import { asScript } from './as-script.js';
 import { maybeStaged } from './as-staged.js';

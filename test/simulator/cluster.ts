@@ -1,10 +1,10 @@
 /** Runs one cluster and its clients from the first start through recovery, and reports any failure. */
-import { operationsOf } from '../checker/recorder.js';
 import { checkLinearizability, type CheckReport } from '../checker/check.js';
 import { kvModel, type KvInput, type KvResult, type KvState } from '../checker/kv-model.js';
+import { operationsOf } from '../checker/recorder.js';
 import { SimClient } from './client.js';
 import { NearReader } from './ecc/near-readers.js';
-import { FaultInjector } from './mishaps.js';
+import { FaultInjector } from './fault-injector.js';
 import { recover, type Recovery } from './recovery.js';
 import { UserChanges } from './user-changes.js';
 import type { World } from './world.js';

@@ -5,12 +5,12 @@
  * The copy is written before the source is deleted, so the value always exists somewhere, whatever fails in between. A
  * flush deletes what was set before it, and nothing in other databases.
  */
-import { transferInSteps } from '../../src/redis/fallback/index.js';
 import { DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
+import { keyIn } from '../../src/core/store/databases.js';
+import { ALWAYS, FOREVER, type KvRequest } from '../../src/core/store/requests.js';
+import { transferInSteps } from '../../src/redis/fallback/index.js';
 import type { Ask, KvAnswer } from '../../src/service/ask.js';
-import { keyIn } from '../../src/store/databases.js';
-import { ALWAYS, FOREVER, type KvRequest } from '../../src/store/requests.js';
 import type { Reach } from './reach.js';
 
 /** A name has the same slot in databases 0 and 1. */

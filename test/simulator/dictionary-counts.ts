@@ -1,5 +1,5 @@
 /** Counts the dictionaries that were added and dropped in a run, as reported to the nodes. */
-import type { Dictionaries } from '../../src/cluster/dictionaries/dictionaries.js';
+import type { Dictionaries } from '../../src/core/cluster/dictionaries/dictionaries.js';
 
 export class DictionaryCounts {
   private made = 0;

@@ -4,10 +4,10 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Prng } from '../../src/base/prng.js';
-import { type Directory, isOlder } from '../../src/cluster/discovery/directory.js';
-import { type DiscoveryView, resolveMasters } from '../../src/cluster/discovery/discovery-view.js';
-import type { SimProcess } from './life.js';
+import { type Directory, isOlder } from '../../src/core/cluster/discovery/directory.js';
+import { type DiscoveryView, resolveMasters } from '../../src/core/cluster/discovery/discovery-view.js';
 import type { Reach } from './reach.js';
+import type { SimProcess } from './sim-process.js';
 import type { VirtualTime } from './virtual-time.js';
 
 const LONGEST_PAUSE_MS = 6_000;

@@ -5,9 +5,9 @@
  */
 import { decodeDescription } from '../../src/actors/control/snapshots/snapshot-description.js';
 import { assert } from '../../src/base/assert.js';
-import type { LogBatch, LogIdentity, RaftLog } from '../../src/raft/log-store.js';
-import type { ConfState, Entry, HardState, LogGap, Snapshot, SnapshotMetadata } from '../../src/raft/types.js';
-import { MemoryRaftLog, type StoredState } from '../raft/memory-raft-log.js';
+import type { LogBatch, LogIdentity, RaftLog } from '../../src/core/raft/log-store.js';
+import type { ConfState, Entry, HardState, LogGap, Snapshot, SnapshotMetadata } from '../../src/core/raft/types.js';
+import { MemoryRaftLog, type StoredState } from '../core/raft/memory-raft-log.js';
 import type { FaultCounts } from './fault-counts.js';
 import { isWhole, type SnapshotFolder } from './snapshot-files.js';
 

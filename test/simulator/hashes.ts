@@ -7,15 +7,15 @@
  * find them equal.
  */
 import { assert } from '../../src/base/assert.js';
-import { DcacheError } from '../../src/base/errors.js';
 import { toLatin1 } from '../../src/base/bytes.js';
+import { DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
-import { type Field, fieldsIn } from '../../src/store/hashes/fields.js';
-import { valuesIn } from '../../src/store/hashes/hash-answers.js';
-import { ALWAYS, FOREVER, type HashChange, type KeyRequest, type KvReply } from '../../src/store/requests.js';
+import { type Field, fieldsIn } from '../../src/core/store/collections/fields.js';
+import { valuesIn } from '../../src/core/store/collections/hash-answers.js';
+import { ALWAYS, FOREVER, type HashChange, type KeyRequest, type KvReply } from '../../src/core/store/requests.js';
+import type { ScriptedTransaction } from '../../src/core/store/scripts.js';
 import type { KvInput, KvResult } from '../checker/kv-model.js';
 import type { Reach } from './reach.js';
-import type { ScriptedTransaction } from '../../src/store/scripts.js';
 
 const HASHES = ['h0', 'h1'];
 const FIELDS = ['f0', 'f1', 'f2', 'f3', 'f4', 'f5'];

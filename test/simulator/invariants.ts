@@ -5,9 +5,9 @@
  * The Raft properties have their names from the Raft paper, figure 3.
  */
 import { Fnv32 } from '../../src/base/fnv.js';
-import type { LogBatch, LogIdentity } from '../../src/raft/log-store.js';
-import type { PeerMessage } from '../../src/raft/messages.js';
-import type { ConfState, Entry, HardState, SnapshotMetadata } from '../../src/raft/types.js';
+import type { LogBatch, LogIdentity } from '../../src/core/raft/log-store.js';
+import type { PeerMessage } from '../../src/core/raft/messages.js';
+import type { ConfState, Entry, HardState, SnapshotMetadata } from '../../src/core/raft/types.js';
 import type { DiskObserver, SimDisk } from './disk.js';
 import { MembershipOracle } from './membership-oracle.js';
 

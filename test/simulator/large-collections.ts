@@ -5,9 +5,9 @@
  */
 import { DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
+import type { KvReply } from '../../src/core/store/requests.js';
 import { encodedReplyIn } from '../../src/redis/exec/program-request.js';
 import { encodeProgram } from '../../src/redis/scripts/program.js';
-import type { KvReply } from '../../src/store/requests.js';
 import type { HashWork } from './hashes.js';
 import type { Reach } from './reach.js';
 

@@ -4,8 +4,8 @@
  */
 import type { ControlDeps } from '../../src/actors/control/control-options.js';
 import { logActivityPublisher, newLogActivityMemory } from '../../src/actors/control/raft/log-watch.js';
-import { applyLogWrite, contentsOf, type LogWrite } from '../../src/raft/log-writes.js';
-import { WriteBehindLog } from '../../src/raft/write-behind-log.js';
+import { applyLogWrite, contentsOf, type LogWrite } from '../../src/core/raft/log-writes.js';
+import { WriteBehindLog } from '../../src/core/raft/write-behind-log.js';
 import type { SimDisk } from './disk.js';
 import type { Hop } from './hop.js';
 import type { SimThread } from './thread.js';

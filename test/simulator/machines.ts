@@ -2,9 +2,9 @@
  * Tracks the machines of a run and their addresses, which all its clusters share. A node runs on one machine. After it
  * moves away, a node of another cluster may take the machine while peers still connect to that address.
  */
-import { MAX_DEFAULT_NODES, defaultNode, type DefaultNode } from '../../src/cluster/default-layout.js';
 import { assert } from '../../src/base/assert.js';
 import type { Prng } from '../../src/base/prng.js';
+import { MAX_DEFAULT_NODES, defaultNode, type DefaultNode } from '../../src/core/cluster/default-layout.js';
 import type { SimDataLinks } from './ecc/data-links.js';
 import type { SimNode } from './node.js';
 

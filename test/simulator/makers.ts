@@ -7,7 +7,7 @@
  */
 import { assert } from '../../src/base/assert.js';
 import type { Prng } from '../../src/base/prng.js';
-import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../src/store/requests.js';
+import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../src/core/store/requests.js';
 import type { Reach } from './reach.js';
 
 const KEYS = 3;

@@ -1,8 +1,8 @@
 /** Derives, from the committed entries alone, which configuration is in effect from which entry on. */
-import { decodeConfChange } from '../../src/raft/conf-change.js';
-import { changeConfiguration } from '../../src/raft/configuration.js';
-import { majorityIndex } from '../../src/raft/quorum.js';
-import { EMPTY_CONF_STATE, type ConfState, type Entry } from '../../src/raft/types.js';
+import { decodeConfChange } from '../../src/core/raft/conf-change.js';
+import { changeConfiguration } from '../../src/core/raft/configuration.js';
+import { majorityIndex } from '../../src/core/raft/quorum.js';
+import { EMPTY_CONF_STATE, type ConfState, type Entry } from '../../src/core/raft/types.js';
 
 interface InForce {
   readonly from: number;

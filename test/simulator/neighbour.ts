@@ -4,10 +4,10 @@
  * Each cluster must stay isolated and keep serving.
  */
 import type { Logger } from '../../src/base/log.js';
-import { NO_CAP } from '../../src/store/reclaim/memory-cap.js';
-import type { Parameters } from './scenario/parameters.js';
-import type { ScheduledFault } from './scenario/fault-parameters.js';
+import { NO_CAP } from '../../src/core/store/reclaim/memory-cap.js';
 import { SimCluster } from './cluster.js';
+import type { ScheduledFault } from './scenario/fault-parameters.js';
+import type { Parameters } from './scenario/parameters.js';
 import { Trace } from './trace.js';
 import { World } from './world.js';
 

@@ -5,13 +5,13 @@
 import { assert } from '../../src/base/assert.js';
 import type { NodeId } from '../../src/base/ids.js';
 import type { Prng } from '../../src/base/prng.js';
-import { NEWEST_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
-import { foundersDigest, PEER_PROTOCOL, type Founder } from '../../src/cluster/membership/node-identity.js';
+import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
+import { foundersDigest, PEER_PROTOCOL, type Founder } from '../../src/core/cluster/membership/node-identity.js';
 import { WallClock } from './clock.js';
 import type { SimDisk } from './disk.js';
 import { locationOf } from './ecc/sim-locations.js';
-import { SimProcess, type ProcessWorld } from './life.js';
 import type { Machine } from './machines.js';
+import { SimProcess, type ProcessWorld } from './sim-process.js';
 
 /** How long a stopping process may keep serving. */
 const MAX_DRAIN_MS = 1_000;

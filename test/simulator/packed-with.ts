@@ -1,9 +1,9 @@
 /** Counts a store's compressed values by dictionary, for the values whose bytes are held locally. */
-import { dictionaryOf } from '../../src/compression/value-packer.js';
-import { IndexCursor } from '../../src/store/index/hash-index.js';
-import { offsetOf, segmentOf } from '../../src/store/segments/layout.js';
-import type { PartitionStore } from '../../src/store/segments/partition-store.js';
-import { RECORD_PACKED, RecordView } from '../../src/store/segments/record.js';
+import { dictionaryOf } from '../../src/core/compression/value-packer.js';
+import { IndexCursor } from '../../src/core/store/index/hash-index.js';
+import { offsetOf, segmentOf } from '../../src/core/store/segments/layout.js';
+import type { PartitionStore } from '../../src/core/store/segments/partition-store.js';
+import { RECORD_PACKED, RecordView } from '../../src/core/store/segments/record.js';
 
 const LOWEST_TAG = -(2 ** 31);
 

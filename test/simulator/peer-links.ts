@@ -8,12 +8,12 @@ import type { JoinAnswer, PeerAddress, PeerHandler, PeerTransport } from '../../
 import { DcacheError } from '../../src/base/errors.js';
 import type { Incarnation } from '../../src/base/ids.js';
 import type { Prng } from '../../src/base/prng.js';
-import type { NodeIdentity } from '../../src/cluster/membership/node-identity.js';
-import { decodePeerMessage, encodePeerMessage } from '../../src/raft/message-codec.js';
-import type { PeerMessage, SnapshotMessage } from '../../src/raft/messages.js';
+import type { NodeIdentity } from '../../src/core/cluster/membership/node-identity.js';
+import { decodePeerMessage, encodePeerMessage } from '../../src/core/raft/message-codec.js';
+import type { PeerMessage, SnapshotMessage } from '../../src/core/raft/messages.js';
 import { call, type Party } from './call.js';
-import { streamSnapshot } from './snapshot-stream.js';
 import type { Network } from './network.js';
+import { streamSnapshot } from './snapshot-stream.js';
 import type { VirtualTime } from './virtual-time.js';
 
 const HELLO_TIMEOUT_MS = 1_000;

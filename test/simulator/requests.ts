@@ -4,15 +4,15 @@
  * broken connection leaves the outcome of a write unknown. As in a session, both ends verify that they belong to the
  * same cluster.
  */
-import type { ClusterPin } from '../../src/grpc/cluster-bond.js';
 import type { Forwarder } from '../../src/actors/data/request-router.js';
+import type { RpcServer } from '../../src/actors/rpc-server.js';
 import { DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
-import type { RpcServer } from '../../src/actors/rpc-server.js';
-import { type Caller, isWrite, type KvReply, type KvRequest } from '../../src/store/requests.js';
+import { type Caller, isWrite, type KvReply, type KvRequest } from '../../src/core/store/requests.js';
+import type { ClusterPin } from '../../src/net/grpc/cluster-pin.js';
+import { settle } from '../support/callers.js';
 import { call, type Party } from './call.js';
 import type { Network } from './network.js';
-import { settle } from '../support/callers.js';
 
 /** A node replies within the request's timeout. This allows for the round trip. */
 const GRACE_MS = 100;

@@ -3,7 +3,7 @@
  */
 import type { CompressionOptions } from '../../src/actors/compression/compression.js';
 import type { Prng } from '../../src/base/prng.js';
-import { tryDictionary } from '../../src/compression/dictionary-trial.js';
+import { tryDictionary } from '../../src/core/compression/dictionary-trial.js';
 import type { SimThread } from './thread.js';
 
 const TIMINGS = {

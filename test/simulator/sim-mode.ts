@@ -7,17 +7,17 @@ import type { ControlOptions, ControlDeps, ControlRequests } from '../../src/act
 import type { ControlEvent } from '../../src/actors/control/events.js';
 import type { DataPlane } from '../../src/actors/data/data-plane.js';
 import type { Prng } from '../../src/base/prng.js';
-import type { Heartbeat } from '../../src/cluster/leases/heartbeat.js';
-import type { NodeIdentity } from '../../src/cluster/membership/node-identity.js';
-import type { PeerMessage } from '../../src/raft/messages.js';
-import type { MemoryRules } from '../../src/store/reclaim/memory-cap.js';
-import type { KeyWatch } from '../../src/store/watch/key-watch.js';
+import type { Heartbeat } from '../../src/core/cluster/leases/heartbeat.js';
+import type { NodeIdentity } from '../../src/core/cluster/membership/node-identity.js';
+import type { PeerMessage } from '../../src/core/raft/messages.js';
+import type { MemoryRules } from '../../src/core/store/reclaim/memory-cap.js';
+import type { KeyWatch } from '../../src/core/store/watch/key-watch.js';
 import type { KvInput, KvResult } from '../checker/kv-model.js';
 import type { HistoryEvent } from '../checker/recorder.js';
 import type { WallClock } from './clock.js';
 import type { SimDisk } from './disk.js';
 import type { FaultKind } from './fault-counts.js';
-import type { Fault } from './mishap-kinds.js';
+import type { Fault } from './fault-kinds.js';
 import type { SimThread } from './thread.js';
 
 /** The data side of one incarnation, on its main thread. */

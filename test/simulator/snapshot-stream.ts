@@ -4,9 +4,9 @@
  */
 import type { PeerHandler, SnapshotReceiver } from '../../src/actors/control/ports.js';
 import { DcacheError } from '../../src/base/errors.js';
-import type { NodeIdentity } from '../../src/cluster/membership/node-identity.js';
-import { decodePeerMessage, encodePeerMessage } from '../../src/raft/message-codec.js';
-import type { SnapshotMessage } from '../../src/raft/messages.js';
+import type { NodeIdentity } from '../../src/core/cluster/membership/node-identity.js';
+import { decodePeerMessage, encodePeerMessage } from '../../src/core/raft/message-codec.js';
+import type { SnapshotMessage } from '../../src/core/raft/messages.js';
 import type { Party } from './call.js';
 
 export interface SnapshotStreamOptions {

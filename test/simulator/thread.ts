@@ -3,7 +3,7 @@
  * It can be stalled (by a garbage collection, a SIGSTOP or a slow disk), and it exits with its process. Its clock runs
  * at its own rate.
  */
-import type { Scheduler } from '../../src/actors/runtime/scheduler.js';
+import type { Scheduler } from '../../src/base/scheduling/scheduler.js';
 import type { VirtualTime } from './virtual-time.js';
 
 /** The duration of an idle event-loop iteration. */

@@ -3,7 +3,7 @@
  * and deleted together. An atomic read of both must find them equal.
  */
 import type { Prng } from '../../src/base/prng.js';
-import { ALWAYS, FOREVER, type KeyRequest, type KvReply, type KvRequest } from '../../src/store/requests.js';
+import { ALWAYS, FOREVER, type KeyRequest, type KvReply, type KvRequest } from '../../src/core/store/requests.js';
 
 const PAIRS = 2;
 /** Together, two values exceed a segment of the smallest size. */

@@ -1,6 +1,6 @@
 /** Changes the users occasionally while faults are injected, in every other run. */
 import type { ControlActor } from '../../src/actors/control/control-actor.js';
-import { ROLES, type UserChange } from '../../src/cluster/users/users.js';
+import { ROLES, type UserChange } from '../../src/core/cluster/users/users.js';
 import { atLeader, pause, reportDefect } from './administrator.js';
 import type { World } from './world.js';
 

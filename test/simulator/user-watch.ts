@@ -3,12 +3,12 @@
  * state of the log at some index. That state is never older than what was committed when the incarnation started, nor
  * older than what the node reported before.
  */
-import { ENTRY_KIND } from '../../src/base/entry-kind.js';
-import { toHex } from '../../src/base/bytes.js';
 import type { ControlEvent } from '../../src/actors/control/events.js';
-import { decodeUserCommand, encodeUsers } from '../../src/cluster/users/user-codec.js';
-import { applyUserCommand, NO_USERS, type Users } from '../../src/cluster/users/users.js';
-import type { Entry } from '../../src/raft/types.js';
+import { toHex } from '../../src/base/bytes.js';
+import { ENTRY_KIND } from '../../src/base/entry-kind.js';
+import { decodeUserCommand, encodeUsers } from '../../src/core/cluster/users/user-codec.js';
+import { applyUserCommand, NO_USERS, type Users } from '../../src/core/cluster/users/users.js';
+import type { Entry } from '../../src/core/raft/types.js';
 
 const textOf = (users: Users): string => toHex(encodeUsers(users));
 

@@ -3,9 +3,9 @@ import { PIECE_SIZES } from '../../src/actors/data/piece-sizes.js';
 import { fromLatin1 } from '../../src/base/bytes.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { finished } from '../../src/base/paced.js';
-import type { StagedResult } from '../../src/store/scripts.js';
-import type { SegmentKvStore } from '../../src/store/segment-kv-store.js';
-import { type BatchEffects, planBatch } from '../../src/store/staged/plan-batch.js';
+import type { StagedResult } from '../../src/core/store/scripts.js';
+import type { SegmentKvStore } from '../../src/core/store/segment-kv-store.js';
+import { type BatchEffects, planBatch } from '../../src/core/store/staged/plan-batch.js';
 
 /** @throws DcacheError if the store refuses a piece, in which case nothing is changed. */
 export function applyBatch(store: SegmentKvStore, result: StagedResult, nowMs: number): void {

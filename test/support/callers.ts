@@ -1,11 +1,11 @@
 /** Adapts a node's callback interface to promises that tests can await. */
 import { pendingOf, type PendingRequest } from '../../src/actors/data/pending-request.js';
 import type { Forwarder } from '../../src/actors/data/request-router.js';
-import { asDcacheError, type DcacheError } from '../../src/base/errors.js';
 import type { KvPlane } from '../../src/actors/rpc-server.js';
+import { asDcacheError, type DcacheError } from '../../src/base/errors.js';
+import { requestBytes } from '../../src/core/store/request-sizes.js';
+import type { Caller, KvReply, KvRequest } from '../../src/core/store/requests.js';
 import { answerTo } from '../../src/service/ask.js';
-import { requestBytes } from '../../src/store/request-sizes.js';
-import type { Caller, KvReply, KvRequest } from '../../src/store/requests.js';
 
 /** Wraps the `ask` of a data plane. Rejects with a DcacheError. */
 export type Execute = (

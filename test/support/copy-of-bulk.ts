@@ -4,8 +4,12 @@
  */
 import { ByteReader } from '../../src/base/byte-reader.js';
 import { ByteWriter } from '../../src/base/byte-writer.js';
-import { dataMessageBytes, readDataMessage, writeDataMessage } from '../../src/replication/message-codec.js';
-import { isBulk, type DataMessage } from '../../src/replication/messages.js';
+import {
+  dataMessageBytes,
+  readDataMessage,
+  writeDataMessage,
+} from '../../src/core/replication/codecs/message-codec.js';
+import { isBulk, type DataMessage } from '../../src/core/replication/messages.js';
 
 export function copyOfBulk(message: DataMessage): DataMessage {
   if (!isBulk(message)) return message;

@@ -1,10 +1,10 @@
 /** Generates data messages of every kind, for property tests of their transports. */
-import { PRESSURES } from '../../src/replication/node-memory.js';
+import { PRESSURES } from '../../src/core/replication/memory/node-memory.js';
 import fc from 'fast-check';
-import type { DataMessage, LogEntry, SegmentListing, ShardReply } from '../../src/replication/messages.js';
-import type { HeadlessFragment } from '../../src/store/segments/fragments.js';
-import { lineCount } from '../../src/store/segments/line-sums.js';
-import type { SegmentFacts, SegmentImage } from '../../src/store/segments/segment-table.js';
+import type { DataMessage, LogEntry, SegmentListing, ShardReply } from '../../src/core/replication/messages.js';
+import type { HeadlessFragment } from '../../src/core/store/segments/fragments.js';
+import { lineCount } from '../../src/core/store/segments/line-sums.js';
+import type { SegmentFacts, SegmentImage } from '../../src/core/store/segments/segment-table.js';
 
 const number = fc.oneof(fc.nat(300), fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }));
 const int32 = fc.integer({ min: -(2 ** 31), max: 2 ** 31 - 1 });

@@ -1,6 +1,6 @@
 /** Builds Sentinel directories for tests. Node n<i> has the Redis port 7500 + i and the Sentinel port 7700 + i. */
-import type { Assignment, Directory, DirectoryNode, NodeReport } from '../../src/cluster/discovery/directory.js';
-import type { DiscoveryView } from '../../src/cluster/discovery/discovery-view.js';
+import type { Assignment, Directory, DirectoryNode, NodeReport } from '../../src/core/cluster/discovery/directory.js';
+import type { DiscoveryView } from '../../src/core/cluster/discovery/discovery-view.js';
 
 export function reportOf(number: number, isAccepting = true): NodeReport {
   const [redisAddress, sentinelAddress] = [`10.0.0.${number}:${7500 + number}`, `10.0.0.${number}:${7700 + number}`];

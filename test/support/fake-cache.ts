@@ -1,8 +1,8 @@
 /** A fake node service whose replies the test supplies, for testing the listeners in front of it. */
 import { type KvPlane, RpcServer } from '../../src/actors/rpc-server.js';
-import { NEWEST_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
-import { FEATURE_VERSIONS } from '../../src/compat/features.js';
-import { MetricsRecorder } from '../../src/metrics/recorder.js';
+import { FEATURE_VERSIONS } from '../../src/base/features.js';
+import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
+import { MetricsRecorder } from '../../src/platform/metrics/recorder.js';
 import type { Access } from '../../src/service/access.js';
 import type { ClusterAdmin } from '../../src/service/cluster-admin.js';
 import { type Topology, TopologyUpdates } from '../../src/service/topology.js';

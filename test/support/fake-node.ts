@@ -1,10 +1,10 @@
 /** A fake node's client port: the real gRPC server in front of a cache whose replies the test supplies. */
 import { DcacheError } from '../../src/base/errors.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
-import { ClientServer } from '../../src/grpc/client-server.js';
+import type { KvReply, KvRequest } from '../../src/core/store/requests.js';
+import { ClientServer } from '../../src/net/grpc/client-server.js';
 import type { ScrubRun } from '../../src/service/scrub-run.js';
 import type { Topology } from '../../src/service/topology.js';
-import type { KvReply, KvRequest } from '../../src/store/requests.js';
 import { FakeCache, NO_ADMIN } from './fake-cache.js';
 
 export type Answer = (request: KvRequest, timeoutMs: number) => Promise<KvReply> | KvReply;

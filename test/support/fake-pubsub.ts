@@ -1,8 +1,8 @@
 /** Provides Pub/Sub and blocking waits for a fake node. A change of its key event setting takes effect immediately. */
-import { PubSub, type PubSubDeps } from '../../src/links/pubsub/pubsub.js';
-import { PLAIN } from '../../src/security/dialer.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
-import { KeyWatch } from '../../src/store/watch/key-watch.js';
+import { KeyWatch } from '../../src/core/store/watch/key-watch.js';
+import { PubSub, type PubSubDeps } from '../../src/net/protocols/pubsub/pubsub.js';
+import { PLAIN } from '../../src/net/security/dialer.js';
 
 export function newPubSub(topology: PubSubDeps['topology'], ownAddress = '', watch = new KeyWatch()): PubSub {
   const setKeyEvents = (letters: string): Promise<void> => Promise.resolve(pubSub.notifications.onSetting(letters));

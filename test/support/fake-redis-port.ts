@@ -1,24 +1,24 @@
 /** The Redis port of a node, in front of a fake cache. */
 import { Readable } from 'node:stream';
-import { FunctionLibraries } from '../../src/redis/functions/function-libraries.js';
+import type { RpcServer } from '../../src/actors/rpc-server.js';
+import { NULL_LOGGER } from '../../src/base/log.js';
+import { KeyWatch } from '../../src/core/store/watch/key-watch.js';
+import { Tunings } from '../../src/redis/commands/server/tunings.js';
+import { FunctionLibraries } from '../../src/redis/scripts/functions/function-libraries.js';
+import { NodeScripts } from '../../src/redis/scripts/node-scripts.js';
+import type { Sentinel } from '../../src/redis/sentinel/sentinel.js';
+import { sentinelCommands } from '../../src/redis/sentinel/sentinel-commands.js';
 import { ClientPause } from '../../src/redis/server/client-pause.js';
 import type { RedisNode } from '../../src/redis/server/redis-client.js';
-import type { SlotOwners } from '../../src/redis/server/slot-owners.js';
-import { NodeScripts } from '../../src/redis/scripts/node-scripts.js';
 import { RedisServer } from '../../src/redis/server/redis-server.js';
-import { sentinelCommands } from '../../src/redis/sentinel/sentinel-commands.js';
-import type { Sentinel } from '../../src/redis/sentinel/sentinel.js';
-import { NULL_LOGGER } from '../../src/base/log.js';
-import type { RpcServer } from '../../src/actors/rpc-server.js';
+import type { SlotOwners } from '../../src/redis/server/slot-owners.js';
 import type { Access } from '../../src/service/access.js';
-import { KeyWatch } from '../../src/store/watch/key-watch.js';
-import { Tunings } from '../../src/redis/commands/tunings.js';
+import type { Execute } from './callers.js';
 import { FakeCache } from './fake-cache.js';
 import { newPubSub } from './fake-pubsub.js';
 import { fakeRegistries } from './fake-registries.js';
-import { RedisSocket } from './redis-socket.js';
-import type { Execute } from './callers.js';
 import { fakeSettings } from './fake-settings.js';
+import { RedisSocket } from './redis-socket.js';
 
 function describeNode(service: RpcServer, scripts: NodeScripts, owners: SlotOwners | undefined): RedisNode {
   const identity = { runId: 'f'.repeat(40), version: '1.2.3', nodeId: 'n1', clusterId: 'c1', mode: 'raft' };

@@ -1,4 +1,4 @@
-import { applyRegistryChange, EMPTY_REGISTRY } from '../../src/cluster/membership/registry.js';
+import { applyRegistryChange, EMPTY_REGISTRY } from '../../src/core/cluster/membership/registry.js';
 import { NodeRegistry, type NodeRegistryDeps } from '../../src/service/node-registry.js';
 
 /** Returns the registries of two nodes, which learn of a change one event-loop iteration after their leader. */

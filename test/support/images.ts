@@ -1,6 +1,11 @@
 /** Encodes and decodes group images in memory, as a node does with files. */
-import type { GroupImage } from '../../src/replication/group-image.js';
-import { decodeImage, encodeImage, type ImageMemory, type ReadImage } from '../../src/replication/image-codec.js';
+import {
+  decodeImage,
+  encodeImage,
+  type ImageMemory,
+  type ReadImage,
+} from '../../src/core/replication/codecs/image-codec.js';
+import type { GroupImage } from '../../src/core/replication/group-image.js';
 
 export function fileOf(image: GroupImage): Uint8Array {
   return Buffer.concat([...encodeImage(image)]);

@@ -1,8 +1,8 @@
 /** Checks I26: once no work is due, every bucket of a store belongs to exactly one key. */
-import { headOver } from '../../src/store/hashes/bucket-records.js';
-import { decodeHashHead } from '../../src/store/hashes/hash-head.js';
-import { RECORD_BUCKET, RECORD_HASH_HEAD, RECORD_LAZY_FREE, RecordView } from '../../src/store/segments/record.js';
-import type { SegmentStore } from '../../src/store/segments/segment-store.js';
+import { headOver } from '../../src/core/store/collections/bucket-records.js';
+import { decodeHashHead } from '../../src/core/store/collections/hash-head.js';
+import { RECORD_BUCKET, RECORD_HASH_HEAD, RECORD_LAZY_FREE, RecordView } from '../../src/core/store/segments/record.js';
+import type { SegmentStore } from '../../src/core/store/segments/segment-store.js';
 
 /** What is left of collections that have ended, or lacks of those that have not; undefined: nothing. All segments are here, and none was ever lost. */
 export function leftoversIn({ partition, cap }: SegmentStore): string | undefined {

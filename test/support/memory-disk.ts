@@ -4,8 +4,8 @@
  */
 import type { ValueDisk } from '../../src/actors/ecc/disk/value-disk.js';
 import type { Prng } from '../../src/base/prng.js';
-import type { ReadImage } from '../../src/replication/image-codec.js';
-import { JournalReplay, type ReplayDeps } from '../../src/replication/journal-replay.js';
+import type { ReadImage } from '../../src/core/replication/codecs/image-codec.js';
+import { JournalReplay, type ReplayDeps } from '../../src/core/replication/journal-replay.js';
 import { imageIn } from './images.js';
 
 /** What is flushed. Bytes are never changed. */

@@ -1,8 +1,8 @@
 /** Keeps the spool of a backup in memory, and reads the strings of a capture. */
 import { ByteWriter } from '../../src/base/byte-writer.js';
 import { toLatin1 } from '../../src/base/bytes.js';
-import { DumpReader } from '../../src/redis/dump/dump-strings.js';
-import type { Capture } from '../../src/redis/dump/write-rdb.js';
+import { DumpReader } from '../../src/redis/rdb/dump-strings.js';
+import type { Capture } from '../../src/redis/rdb/write-rdb.js';
 import type { Spool } from '../../src/service/collect-capture.js';
 
 export function memorySpool(): Spool {

@@ -4,7 +4,7 @@
  */
 import { assert } from '../../src/base/assert.js';
 import { EMPTY_BYTES } from '../../src/base/bytes.js';
-import { limitEntries } from '../../src/raft/entry-size.js';
+import { limitEntries } from '../../src/core/raft/entry-size.js';
 import {
   EMPTY_CONF_STATE,
   EMPTY_HARD_STATE,
@@ -14,7 +14,7 @@ import {
   type LogGap,
   type RaftStorage,
   type Snapshot,
-} from '../../src/raft/types.js';
+} from '../../src/core/raft/types.js';
 
 export class MemoryStorage implements RaftStorage {
   private hardState: HardState = EMPTY_HARD_STATE;

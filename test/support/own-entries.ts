@@ -1,4 +1,4 @@
-import type { DataMessage } from '../../src/replication/messages.js';
+import type { DataMessage } from '../../src/core/replication/messages.js';
 
 /** The message with copies of its log entries, whose bytes are only borrowed at both ends of a link. */
 export function withOwnEntries(message: DataMessage): DataMessage {

@@ -1,7 +1,7 @@
 /** Generates Raft messages of every kind, for property tests of their transports. */
 import fc from 'fast-check';
-import type { PeerMessage, Proposal } from '../../src/raft/messages.js';
-import type { Entry, EntryType, Snapshot } from '../../src/raft/types.js';
+import type { PeerMessage, Proposal } from '../../src/core/raft/messages.js';
+import type { Entry, EntryType, Snapshot } from '../../src/core/raft/types.js';
 
 const number = fc.oneof(fc.nat(300), fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }));
 const entryType = fc.constantFrom<EntryType>('normal', 'conf-change', 'conf-change-v2');

@@ -5,11 +5,11 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fetchClusterReport } from '../../src/grpc/cluster-client.js';
-import { clientDialer, type ClientCredentials } from '../../src/security/client-dialer.js';
-import type { ClusterReport } from '../../src/reports/cluster-report.js';
 import { DcacheError } from '../../src/base/errors.js';
 import type { Mode } from '../../src/base/ids.js';
+import { fetchClusterReport } from '../../src/net/grpc/cluster-client.js';
+import { clientDialer, type ClientCredentials } from '../../src/net/security/client-dialer.js';
+import type { ClusterReport } from '../../src/service/reports/cluster-report.js';
 import { Child, type ChildOptions } from './child.js';
 import { requireBuild } from './dist.js';
 import { freePorts } from './free-ports.js';

@@ -6,7 +6,7 @@ import { assertNever } from '../../src/base/assert.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';
 import type { CallOptions } from '../../src/client/options.js';
-import { slotOf } from '../../src/cluster/slots.js';
+import { slotOf } from '../../src/core/cluster/slots.js';
 import type { KvInput, KvResult } from '../checker/kv-model.js';
 import type { Asker } from './recorded-requests.js';
 import { errorOfReply } from './redis-errors.js';

@@ -1,6 +1,6 @@
 /** Generates requests and replies of every kind, for property tests of the code that transports and executes them. */
 import fc from 'fast-check';
-import { DATABASES } from '../../src/store/databases.js';
+import { DATABASES } from '../../src/core/store/databases.js';
 import {
   LIFETIME_CONDITIONS,
   type Condition,
@@ -17,7 +17,7 @@ import {
   type SeenKey,
   type WriteReply,
   type WriteRequest,
-} from '../../src/store/requests.js';
+} from '../../src/core/store/requests.js';
 
 /** There are few different keys, so that requests collide. */
 export const someKey: fc.Arbitrary<Uint8Array> = fc.oneof(

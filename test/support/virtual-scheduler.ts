@@ -1,5 +1,5 @@
 /** A scheduler in virtual time. Tasks run only when the test lets them, in a deterministic order. */
-import type { Scheduler } from '../../src/actors/runtime/scheduler.js';
+import type { Scheduler } from '../../src/base/scheduling/scheduler.js';
 
 interface Timer {
   readonly atMs: number;

@@ -1,6 +1,6 @@
 /** Waits for events in this process. These helpers use real time, even while a test has faked the timers. */
 import { LIMITS } from '../../src/base/limits.js';
-import { clearTimeout, nowMs, setTimeout } from '../../src/system/real-timers.js';
+import { clearTimeout, nowMs, setTimeout } from '../../src/platform/system/real-timers.js';
 import { MAX_WAIT_MS } from './until.js';
 
 const POLL_MS = 1;

@@ -3,26 +3,26 @@
  * maker of new dictionaries.
  */
 import { assert } from '../../base/assert.js';
+import { featuresOf } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import {
   closedDictionaries,
   type Dictionaries,
   type DictionaryCommand,
   droppedDictionaryCount,
   NO_DICTIONARIES,
-} from '../../cluster/dictionaries/dictionaries.js';
-import { encodeDictionaryCommand } from '../../cluster/dictionaries/dictionary-codec.js';
-import type { ClusterView } from '../../cluster/view.js';
-import { featuresOf } from '../../compat/features.js';
-import type { Trial, TrialJob } from '../../compression/dictionary-trial.js';
-import { ValuePacker } from '../../compression/value-packer.js';
-import type { LoggedWrite } from '../../store/log/logged-writes.js';
-import { repacked, Repacking } from '../../store/segments/repacking.js';
-import type { SegmentStore } from '../../store/segments/segment-store.js';
+} from '../../core/cluster/dictionaries/dictionaries.js';
+import { encodeDictionaryCommand } from '../../core/cluster/dictionaries/dictionary-codec.js';
+import type { ClusterView } from '../../core/cluster/view.js';
+import type { Trial, TrialJob } from '../../core/compression/dictionary-trial.js';
+import { ValuePacker } from '../../core/compression/value-packer.js';
+import type { LoggedWrite } from '../../core/store/log/logged-writes.js';
+import { repacked, Repacking } from '../../core/store/segments/repacking.js';
+import type { SegmentStore } from '../../core/store/segments/segment-store.js';
 import type { ControlRequests } from '../control/control-options.js';
-import type { Scheduler } from '../runtime/scheduler.js';
 import { DICTIONARY_TIMINGS, DictionaryMaker, type DictionaryTimings } from './dictionary-maker.js';
 import { type CompressionRules, NO_COMPRESSION, PackedWrites } from './packed-writes.js';
 

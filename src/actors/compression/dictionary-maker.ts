@@ -5,11 +5,11 @@
  */
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
-import type { Dictionaries, DictionaryCommand } from '../../cluster/dictionaries/dictionaries.js';
-import type { Trial, TrialJob } from '../../compression/dictionary-trial.js';
-import { sampleValues } from '../../store/segments/sample-values.js';
-import type { SegmentStore } from '../../store/segments/segment-store.js';
-import type { Scheduler } from '../runtime/scheduler.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import type { Dictionaries, DictionaryCommand } from '../../core/cluster/dictionaries/dictionaries.js';
+import type { Trial, TrialJob } from '../../core/compression/dictionary-trial.js';
+import { sampleValues } from '../../core/store/segments/sample-values.js';
+import type { SegmentStore } from '../../core/store/segments/segment-store.js';
 
 export interface DictionaryTimings {
   /** The interval between checks for pending work. */

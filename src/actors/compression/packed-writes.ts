@@ -3,8 +3,8 @@
  * all later stages handle fewer bytes.
  */
 import type { Counter, Metrics } from '../../base/metrics.js';
-import type { ValuePacker } from '../../compression/value-packer.js';
-import type { KeyWrite } from '../../store/requests.js';
+import type { ValuePacker } from '../../core/compression/value-packer.js';
+import type { KeyWrite } from '../../core/store/requests.js';
 
 type SetRequest = Extract<KeyWrite, { readonly type: 'set' }>;
 

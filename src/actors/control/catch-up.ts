@@ -6,9 +6,9 @@
  * time with fewer of them. It has caught up once it has applied the commit index that it asked the leader for after its
  * start, as a read does, and the version is not about to rise, as that of a new cluster is.
  */
-import type { VersionOutlook } from '../../cluster/cluster-version.js';
-import type { Users } from '../../cluster/users/users.js';
-import type { ReadState } from '../../raft/ready.js';
+import type { VersionOutlook } from '../../core/cluster/cluster-version.js';
+import type { Users } from '../../core/cluster/users/users.js';
+import type { ReadState } from '../../core/raft/ready.js';
 import type { RaftStateMachine } from '../raft-state-machine.js';
 import type { UserTable } from './cluster-state.js';
 import { encodeCatchUpContext, isCatchUpContext } from './raft/read-context.js';

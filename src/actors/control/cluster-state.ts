@@ -5,18 +5,22 @@
  * are built.
  */
 import { ENTRY_KIND } from '../../base/entry-kind.js';
-import { applyMapCommand } from '../../cluster/map/apply-map-command.js';
-import { type ClusterMap, EMPTY_MAP } from '../../cluster/map/cluster-map.js';
-import { applyDictionaryCommand, type Dictionaries, NO_DICTIONARIES } from '../../cluster/dictionaries/dictionaries.js';
-import { decodeDictionaryCommand } from '../../cluster/dictionaries/dictionary-codec.js';
-import { decodeMapCommand } from '../../cluster/map/map-codec.js';
-import { decodeUserCommand } from '../../cluster/users/user-codec.js';
-import { applyUserCommand, NO_USERS, type Users } from '../../cluster/users/users.js';
-import type { ConfChangeV2 } from '../../raft/conf-change.js';
-import type { RaftLog } from '../../raft/log-store.js';
-import { type ConfState, EMPTY_CONF_STATE, type Entry, type Snapshot } from '../../raft/types.js';
-import type { ClusterIdentity } from './membership/cluster-identity.js';
+import {
+  applyDictionaryCommand,
+  type Dictionaries,
+  NO_DICTIONARIES,
+} from '../../core/cluster/dictionaries/dictionaries.js';
+import { decodeDictionaryCommand } from '../../core/cluster/dictionaries/dictionary-codec.js';
+import { applyMapCommand } from '../../core/cluster/map/apply-map-command.js';
+import { type ClusterMap, EMPTY_MAP } from '../../core/cluster/map/cluster-map.js';
+import { decodeMapCommand } from '../../core/cluster/map/map-codec.js';
+import { decodeUserCommand } from '../../core/cluster/users/user-codec.js';
+import { applyUserCommand, NO_USERS, type Users } from '../../core/cluster/users/users.js';
+import type { ConfChangeV2 } from '../../core/raft/conf-change.js';
+import type { RaftLog } from '../../core/raft/log-store.js';
+import { type ConfState, EMPTY_CONF_STATE, type Entry, type Snapshot } from '../../core/raft/types.js';
 import type { ControlEvent } from './events.js';
+import type { ClusterIdentity } from './membership/cluster-identity.js';
 import { MemberTable } from './membership/member-table.js';
 import { decodeDescription } from './snapshots/snapshot-description.js';
 import type { SnapshotKeeper } from './snapshots/snapshot-keeper.js';

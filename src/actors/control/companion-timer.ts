@@ -2,7 +2,7 @@
  * A periodic timer that piggybacks on other wake-ups of the thread at about the same time. A separate wake-up and
  * message cost much more than the task itself, and they are all that an idle node does.
  */
-import type { Scheduler } from '../runtime/scheduler.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
 
 /** The fraction of a period after which the task may piggyback on another wake-up. */
 const EARLIEST = 0.75;

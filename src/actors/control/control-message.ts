@@ -1,6 +1,6 @@
 /** Defines the non-Raft messages between control threads. They are encoded by grpc/peer/control-messages.ts. */
-import type { DiscoveryMessage } from '../../cluster/discovery/directory.js';
-import type { Heartbeat, HeartbeatReply } from '../../cluster/leases/heartbeat.js';
+import type { DiscoveryMessage } from '../../core/cluster/discovery/directory.js';
+import type { Heartbeat, HeartbeatReply } from '../../core/cluster/leases/heartbeat.js';
 
 export type ControlMessage = HeartbeatMessage | DiscoveryMessage;
 

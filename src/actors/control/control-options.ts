@@ -3,15 +3,15 @@
  */
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/log.js';
-import type { EccTimings } from '../../cluster/leases/ecc-timings.js';
-import type { SavedIncarnation } from '../../cluster/leases/heartbeat.js';
-import type { LeaseGrant } from '../../cluster/leases/lease-holder.js';
-import type { LossPolicy } from '../../cluster/loss/losses.js';
-import type { Founder, NodeIdentity } from '../../cluster/membership/node-identity.js';
-import type { RaftLog } from '../../raft/log-store.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import type { EccTimings } from '../../core/cluster/leases/ecc-timings.js';
+import type { SavedIncarnation } from '../../core/cluster/leases/heartbeat.js';
+import type { LeaseGrant } from '../../core/cluster/leases/lease-holder.js';
+import type { LossPolicy } from '../../core/cluster/loss/losses.js';
+import type { Founder, NodeIdentity } from '../../core/cluster/membership/node-identity.js';
+import type { RaftLog } from '../../core/raft/log-store.js';
 import type { SnapshotFiles } from '../data/snapshot-files.js';
 import { HANDED_OVER_BYTES, handOver } from '../runtime/hand-over.js';
-import type { Scheduler } from '../runtime/scheduler.js';
 import type { PeerTransport } from './ports.js';
 import type { SnapshotPolicy } from './snapshots/snapshot-keeper.js';
 

@@ -2,10 +2,10 @@
  * Runs the discovery protocol (cluster/discovery) on the control thread. It sends the messages and reports the result
  * to the main thread.
  */
-import type { DiscoveryMessage, FailoverRequest, NodeReport } from '../../cluster/discovery/directory.js';
-import { type DiscoveryView, NO_DISCOVERY, sameDiscoveryView } from '../../cluster/discovery/discovery-view.js';
-import { Discovery, type DiscoveryContext, type DiscoveryOptions } from '../../cluster/discovery/discovery.js';
-import type { PeerMessage } from '../../raft/messages.js';
+import type { DiscoveryMessage, FailoverRequest, NodeReport } from '../../core/cluster/discovery/directory.js';
+import { Discovery, type DiscoveryContext, type DiscoveryOptions } from '../../core/cluster/discovery/discovery.js';
+import { type DiscoveryView, NO_DISCOVERY, sameDiscoveryView } from '../../core/cluster/discovery/discovery-view.js';
+import type { PeerMessage } from '../../core/raft/messages.js';
 import type { RaftStateMachine } from '../raft-state-machine.js';
 import type { MemberTable } from './membership/member-table.js';
 import type { ControlSender, PeerTransport } from './ports.js';

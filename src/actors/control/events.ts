@@ -1,13 +1,13 @@
 /** The events that the control actor sends to its owner on the main thread, in order. They are plain data. */
 import type { LabelsOf } from '../../base/metrics.js';
-import type { ClusterMap } from '../../cluster/map/cluster-map.js';
-import type { ClusterView } from '../../cluster/view.js';
-import type { GroupEpoch, UnavailableGroup } from '../../cluster/leases/heartbeat.js';
-import type { Dictionaries } from '../../cluster/dictionaries/dictionaries.js';
-import type { DiscoveryView } from '../../cluster/discovery/discovery-view.js';
-import type { Users } from '../../cluster/users/users.js';
-import type { DropReason, Refusal } from '../../raft/messages.js';
-import type { Entry } from '../../raft/types.js';
+import type { Dictionaries } from '../../core/cluster/dictionaries/dictionaries.js';
+import type { DiscoveryView } from '../../core/cluster/discovery/discovery-view.js';
+import type { GroupEpoch, UnavailableGroup } from '../../core/cluster/leases/heartbeat.js';
+import type { ClusterMap } from '../../core/cluster/map/cluster-map.js';
+import type { Users } from '../../core/cluster/users/users.js';
+import type { ClusterView } from '../../core/cluster/view.js';
+import type { DropReason, Refusal } from '../../core/raft/messages.js';
+import type { Entry } from '../../core/raft/types.js';
 import type { SnapshotFile } from '../data/snapshot-files.js';
 
 export type ControlEvent =

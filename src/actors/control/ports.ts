@@ -2,10 +2,10 @@
  * Defines the I/O interfaces of the control actor. Adapters implement them over gRPC, and the simulator implements them
  * on virtual time.
  */
-import type { ControlMessage } from './control-message.js';
 import type { Incarnation, NodeId, RaftId } from '../../base/ids.js';
-import type { NodeIdentity } from '../../cluster/membership/node-identity.js';
-import type { PeerMessage, SnapshotMessage } from '../../raft/messages.js';
+import type { NodeIdentity } from '../../core/cluster/membership/node-identity.js';
+import type { PeerMessage, SnapshotMessage } from '../../core/raft/messages.js';
+import type { ControlMessage } from './control-message.js';
 
 export interface PeerAddress {
   readonly raftId: number;

@@ -3,7 +3,8 @@
  * previous ones, so that it can be refused with a reason and preserves the fields that it does not set.
  */
 import { DcacheError } from '../../base/errors.js';
-import { encodeUserCommand } from '../../cluster/users/user-codec.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { encodeUserCommand } from '../../core/cluster/users/user-codec.js';
 import {
   planUserChange,
   planUserRemoval,
@@ -11,12 +12,11 @@ import {
   type UserChange,
   type UserCommand,
   type Users,
-} from '../../cluster/users/users.js';
+} from '../../core/cluster/users/users.js';
 import type { RaftStateMachine } from '../raft-state-machine.js';
-import type { Scheduler } from '../runtime/scheduler.js';
-import { AppliedWaiters } from './raft/applied-waiters.js';
 import type { UserTable } from './cluster-state.js';
 import type { MemberTable } from './membership/member-table.js';
+import { AppliedWaiters } from './raft/applied-waiters.js';
 
 export interface UserAdminDeps {
   readonly raft: Pick<RaftStateMachine, 'propose'>;

@@ -2,15 +2,15 @@
  * Publishes the ClusterView to the main thread whenever it changes. Callers invoke `publish` when something may have
  * changed, and the view's inputs are read at that point.
  */
-import { isAdditionalWorker } from '../../cluster/membership/machines.js';
-import type { Founder, NodeIdentity } from '../../cluster/membership/node-identity.js';
-import { type ClusterView, majorityOf, type NodeRole, sameView } from '../../cluster/view.js';
-import type { SoftState } from '../../raft/ready.js';
-import type { NodeStatus } from '../../raft/status.js';
-import type { ConfState } from '../../raft/types.js';
-import type { ClusterIdentity } from './membership/cluster-identity.js';
+import { isAdditionalWorker } from '../../core/cluster/membership/machines.js';
+import type { Founder, NodeIdentity } from '../../core/cluster/membership/node-identity.js';
+import { type ClusterView, majorityOf, type NodeRole, sameView } from '../../core/cluster/view.js';
+import type { SoftState } from '../../core/raft/ready.js';
+import type { NodeStatus } from '../../core/raft/status.js';
+import type { ConfState } from '../../core/raft/types.js';
 import type { ClusterState } from './cluster-state.js';
 import type { EccOptions } from './control-options.js';
+import type { ClusterIdentity } from './membership/cluster-identity.js';
 import type { Founding } from './membership/founding.js';
 import type { MemberTable } from './membership/member-table.js';
 import type { PeerReports } from './participant.js';

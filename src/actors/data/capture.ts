@@ -6,8 +6,12 @@ import { ByteWriter } from '../../base/byte-writer.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { EMPTY_REGISTRY, type Registry, writeRegistry } from '../../cluster/membership/registry.js';
-import type { NumberedDictionary, ValuePacker } from '../../compression/value-packer.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { EMPTY_REGISTRY, type Registry, writeRegistry } from '../../core/cluster/membership/registry.js';
+import type { NumberedDictionary, ValuePacker } from '../../core/compression/value-packer.js';
+import type { SegmentStore } from '../../core/store/segments/segment-store.js';
+import { CutSegments } from '../../core/store/snapshot/cut-segments.js';
+import type { PartitionCut } from '../../core/store/snapshot/spooled-partition.js';
 import {
   CAPTURE_STEPS,
   type CaptureReply,
@@ -16,10 +20,6 @@ import {
   interrupted,
   type NodeCut,
 } from '../../service/capture-messages.js';
-import type { SegmentStore } from '../../store/segments/segment-store.js';
-import { CutSegments } from '../../store/snapshot/cut-segments.js';
-import type { PartitionCut } from '../../store/snapshot/spooled-partition.js';
-import type { Scheduler } from '../runtime/scheduler.js';
 import { TransactionGate } from './transaction-gate.js';
 
 /** A partition of which this node is primary or, in raft mode, the whole store. */

@@ -3,16 +3,16 @@
  * port and the metrics are independent of the mode. Raft mode is in node/raft-plane.ts, and ecc mode in actors/ecc/.
  */
 import type { DcacheError } from '../../base/errors.js';
-import type { ClusterMap } from '../../cluster/map/cluster-map.js';
-import type { ClusterView } from '../../cluster/view.js';
-import type { TransferReport } from '../../recovery/transfer-watch.js';
+import type { ClusterMap } from '../../core/cluster/map/cluster-map.js';
+import type { ClusterView } from '../../core/cluster/view.js';
+import type { TransferReport } from '../../core/recovery/transfer-watch.js';
+import type { Caller, KvReply, KvRequest } from '../../core/store/requests.js';
+import type { FastRequest } from '../../core/store/scripts.js';
+import type { SegmentStore } from '../../core/store/segments/segment-store.js';
+import type { Holdable } from '../../service/near/near-holds.js';
 import type { ScrubRun } from '../../service/scrub-run.js';
-import type { Caller, KvReply, KvRequest } from '../../store/requests.js';
-import type { FastRequest } from '../../store/scripts.js';
-import type { SegmentStore } from '../../store/segments/segment-store.js';
 import type { PackedTotals } from '../compression/packed-writes.js';
 import type { ControlEvent } from '../control/events.js';
-import type { Holdable } from '../ecc/partition/near-holds.js';
 import type { Captures } from './capture.js';
 
 export interface DataPlane {

@@ -8,15 +8,15 @@ import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
-import type { Collection } from '../../store/collection.js';
-import { partOf } from '../../store/commands/get.js';
-import { PAGE_FIELD, pageTagOf } from '../../store/hashes/bucket-tables.js';
-import { type Field, fieldsIn } from '../../store/hashes/fields.js';
-import { encodeNamedFields, namedFieldsIn } from '../../store/hashes/hash-answers.js';
-import type { ReadKey } from '../../store/overlay/overlay-key.js';
-import { type GetRequest, type KeyRequest, type ReadReply, rejected } from '../../store/requests.js';
-import { isMemberField } from '../../types/sorted-set.js';
-import { GROUPS_FIELD } from '../../types/stream.js';
+import type { Collection } from '../../core/store/collection.js';
+import { PAGE_FIELD, pageTagOf } from '../../core/store/collections/bucket-tables.js';
+import { type Field, fieldsIn } from '../../core/store/collections/fields.js';
+import { encodeNamedFields, namedFieldsIn } from '../../core/store/collections/hash-answers.js';
+import { partOf } from '../../core/store/operations/get.js';
+import type { ReadKey } from '../../core/store/overlay/overlay-key.js';
+import { type GetRequest, type KeyRequest, type ReadReply, rejected } from '../../core/store/requests.js';
+import { isMemberField } from '../../core/types/sorted-set.js';
+import { GROUPS_FIELD } from '../../core/types/stream.js';
 import { type KeySnapshot, wholeRead } from './key-snapshots.js';
 
 export const MISSING_KEY: ReadReply = {

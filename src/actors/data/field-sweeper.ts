@@ -1,12 +1,12 @@
 /**
- * Removes expired hash fields (store/hashes/field-expiry.ts). Active expiry reports the hashes that are due, and each
+ * Removes expired hash fields (store/collections/field-expiry.ts). Active expiry reports the hashes that are due, and each
  * step is an ordinary write, so it respects locks and memory limits, and invalidates the clients' caches.
  */
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { isTemporary } from '../../service/whole-collections.js';
-import type { Scheduler } from '../runtime/scheduler.js';
 import type { DataPlane } from './data-plane.js';
 
 const MAX_IN_FLIGHT = 32;

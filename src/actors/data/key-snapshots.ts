@@ -7,13 +7,13 @@ import type { ByteWriter } from '../../base/byte-writer.js';
 import { ByteSlab, EMPTY_BYTES, fromLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { type Collection, collectionNumber, collectionOf } from '../../store/collection.js';
-import { wallExpiry } from '../../store/commands/write-options.js';
-import { STATE_FIELD } from '../../store/hashes/bucket-tables.js';
-import { encodeFields, type Field } from '../../store/hashes/fields.js';
-import type { FieldReader, GetRequest, KeyRequest, ReadReply, ReadRequest } from '../../store/requests.js';
-import type { SegmentStore } from '../../store/segments/segment-store.js';
-import { CountedBTree } from '../../types/counted-btree.js';
+import { type Collection, collectionNumber, collectionOf } from '../../core/store/collection.js';
+import { STATE_FIELD } from '../../core/store/collections/bucket-tables.js';
+import { encodeFields, type Field } from '../../core/store/collections/fields.js';
+import { wallExpiry } from '../../core/store/operations/write-options.js';
+import type { FieldReader, GetRequest, KeyRequest, ReadReply, ReadRequest } from '../../core/store/requests.js';
+import type { SegmentStore } from '../../core/store/segments/segment-store.js';
+import { CountedBTree } from '../../core/types/counted-btree.js';
 
 export interface KeySnapshot {
   readonly version: number;

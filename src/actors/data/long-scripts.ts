@@ -6,14 +6,14 @@
 import { toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import {
   isLongScript,
   KeyNeeded,
   type LongScript,
   type ScriptAnswer,
   type ScriptedTransaction,
-} from '../../store/scripts.js';
-import type { Scheduler } from '../runtime/scheduler.js';
+} from '../../core/store/scripts.js';
 import type { PendingRequest } from './pending-request.js';
 
 interface InProgress {

@@ -9,12 +9,12 @@ import { DcacheError } from '../../base/errors.js';
 import type { NodeId } from '../../base/ids.js';
 import { IndexedSet } from '../../base/indexed-set.js';
 import { LIMITS } from '../../base/limits.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { requestBytes } from '../../core/store/request-sizes.js';
+import { type Caller, type KvReply, type KvRequest, releaseReply } from '../../core/store/requests.js';
+import { isMessage, isStaged } from '../../core/store/scripts.js';
+import { NO_INVALIDATIONS } from '../../core/store/watch/invalidations.js';
 import type { KvAnswer } from '../../service/ask.js';
-import { requestBytes } from '../../store/request-sizes.js';
-import { type Caller, type KvReply, type KvRequest, releaseReply } from '../../store/requests.js';
-import { isMessage, isStaged } from '../../store/scripts.js';
-import { NO_INVALIDATIONS } from '../../store/watch/invalidations.js';
-import type { Scheduler } from '../runtime/scheduler.js';
 
 /** Observes a request's outcome before the listener does. */
 export interface Counting {

@@ -1,6 +1,6 @@
 /** Defines how large values and staged batches are split into pieces, in both modes. Simulations use smaller sizes. */
 import { LIMITS } from '../../base/limits.js';
-import type { StepSizes } from '../../store/staged/plan-batch.js';
+import type { StepSizes } from '../../core/store/staged/plan-batch.js';
 
 export interface PieceSizes extends StepSizes {
   readonly maxInFlightBytes: number;

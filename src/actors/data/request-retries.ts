@@ -1,12 +1,12 @@
 /** This module times, counts and retries the requests that the RPC server sends to the data plane. */
 import type { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { Activity } from '../../reports/activity/activity.js';
-import type { RequestCounts } from '../../reports/activity/request-counts.js';
+import { requestBytes } from '../../core/store/request-sizes.js';
+import type { Caller, KvRequest } from '../../core/store/requests.js';
+import { isLongScript, isScripted, isStaged } from '../../core/store/scripts.js';
 import type { KvAnswer } from '../../service/ask.js';
-import { requestBytes } from '../../store/request-sizes.js';
-import type { Caller, KvRequest } from '../../store/requests.js';
-import { isLongScript, isScripted, isStaged } from '../../store/scripts.js';
+import type { Activity } from '../../service/reports/activity/activity.js';
+import type { RequestCounts } from '../../service/reports/activity/request-counts.js';
 import type { DataPlane } from './data-plane.js';
 import { type Counting, pendingOf, type PendingRequest } from './pending-request.js';
 

@@ -4,10 +4,10 @@
  * them at their deadline.
  */
 import { DcacheError } from '../../base/errors.js';
-import { type ClusterView, describeShortage } from '../../cluster/view.js';
-import { type Caller, isWrite, type KvRequest } from '../../store/requests.js';
-import { isMessage } from '../../store/scripts.js';
-import type { Scheduler } from '../runtime/scheduler.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { type ClusterView, describeShortage } from '../../core/cluster/view.js';
+import { type Caller, isWrite, type KvRequest } from '../../core/store/requests.js';
+import { isMessage } from '../../core/store/scripts.js';
 import { type PendingRequest, PendingRequests } from './pending-request.js';
 
 /** Forwards a request to another node. */

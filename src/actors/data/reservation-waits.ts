@@ -1,9 +1,9 @@
 /** Parks the requests that wait for the blocked clients of a key, at its primary or at the leader (I56). */
-import type { KvRequest } from '../../store/requests.js';
-import { isScripted } from '../../store/scripts.js';
-import type { KeyWatch } from '../../store/watch/key-watch.js';
-import { isProbe, mustWait } from '../../store/watch/reservations.js';
-import type { Scheduler } from '../runtime/scheduler.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import type { KvRequest } from '../../core/store/requests.js';
+import { isScripted } from '../../core/store/scripts.js';
+import type { KeyWatch } from '../../core/store/watch/key-watch.js';
+import { isProbe, mustWait } from '../../core/store/watch/reservations.js';
 import type { PendingRequest } from './pending-request.js';
 
 /** A wait queue reports neither a failed push, nor a failover, nor that a request has waited long enough. */

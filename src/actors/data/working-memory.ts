@@ -9,7 +9,7 @@ import { assert } from '../../base/assert.js';
 import { LIMITS } from '../../base/limits.js';
 import { type Logger, NULL_LOGGER } from '../../base/log.js';
 import { type Metrics, NULL_METRICS } from '../../base/metrics.js';
-import type { Scheduler } from '../runtime/scheduler.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
 
 /** In the order in which a request passes them. */
 export const STAGES = [

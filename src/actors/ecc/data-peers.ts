@@ -1,7 +1,7 @@
 /** Keeps data links to the nodes that share a group with this one, and reports which nodes it cannot reach. */
 import type { NodeId } from '../../base/ids.js';
-import { type ClusterMap, shardPositionOf } from '../../cluster/map/cluster-map.js';
-import type { ClusterView } from '../../cluster/view.js';
+import { type ClusterMap, shardPositionOf } from '../../core/cluster/map/cluster-map.js';
+import type { ClusterView } from '../../core/cluster/view.js';
 import type { Forwarder } from '../data/request-router.js';
 import type { DataLinks } from './ports.js';
 

@@ -3,7 +3,7 @@
  * (cluster/leases/heartbeat.ts).
  */
 import type { NodeId } from '../../base/ids.js';
-import { sameRequests, type DataReport } from '../../cluster/leases/heartbeat.js';
+import { sameRequests, type DataReport } from '../../core/cluster/leases/heartbeat.js';
 import type { Replica } from './replica.js';
 
 /**

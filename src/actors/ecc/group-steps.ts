@@ -2,7 +2,7 @@
  * Steps only those groups of a node that have pending work, once per event-loop iteration. With many groups, most
  * requests touch few of them.
  */
-import type { Scheduler } from '../runtime/scheduler.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { MemoryReclaim } from './memory-reclaim.js';
 
 /** The part of LocalGroup that this module uses. */

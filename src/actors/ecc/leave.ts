@@ -2,8 +2,8 @@
  * Takes this node out of all its groups before it stops, while it keeps serving. Its heartbeats announce that it is
  * leaving, the Raft leader removes it from one group after another, and its primary roles are handed over gracefully.
  */
-import { sameMember, type ClusterMap, type GroupMember } from '../../cluster/map/cluster-map.js';
-import type { Scheduler } from '../runtime/scheduler.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { sameMember, type ClusterMap, type GroupMember } from '../../core/cluster/map/cluster-map.js';
 
 /**
  * The timeout while no learner is joining a group. It exceeds everything that must be waited for then: a new leader's

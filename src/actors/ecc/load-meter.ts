@@ -2,7 +2,7 @@
  * Measures the cost of each shard position on this node for the placement planner (cluster/placement/move-plan.ts): its
  * memory, and its share of the node's CPU time, apportioned by the requests served.
  */
-import type { PositionLoad } from '../../cluster/leases/heartbeat.js';
+import type { PositionLoad } from '../../core/cluster/leases/heartbeat.js';
 
 const SAMPLE_MS = 1_000;
 /** The averaging window. Load that lasts less than this should not cause shard moves. */

@@ -4,22 +4,22 @@
  * messages come to it directly.
  */
 import { assert } from '../../base/assert.js';
+import { featuresOf } from '../../base/features.js';
 import type { NodeId } from '../../base/ids.js';
-import { departedMembers, type Group, type GroupMember } from '../../cluster/map/cluster-map.js';
-import { featuresOf } from '../../compat/features.js';
-import type { DataMessage, GroupPort, ShardRequest } from '../../replication/messages.js';
+import { departedMembers, type Group, type GroupMember } from '../../core/cluster/map/cluster-map.js';
+import type { DataMessage, GroupPort, ShardRequest } from '../../core/replication/messages.js';
+import { PartitionClock } from '../../core/store/log/log-clock.js';
+import { tracksReads } from '../../core/store/reclaim/eviction-policy.js';
+import { NearHolds } from '../../service/near/near-holds.js';
 import { Recovery } from '../recovery.js';
-import { PartitionClock } from '../../store/log/log-clock.js';
-import { NearHolds } from './partition/near-holds.js';
-import type { PrimaryPartition, Replica } from './replica.js';
-import { Decisions } from './partition/decisions.js';
 import type { GroupDeps } from './group-deps.js';
 import { HandOver } from './hand-over.js';
 import type { MeteredPosition } from './load-meter.js';
+import { Decisions } from './partition/decisions.js';
 import { PartitionService } from './partition/partition-service.js';
 import { ReadConfirmation } from './read-confirmation.js';
+import type { PrimaryPartition, Replica } from './replica.js';
 import { lacksReplicas, replicaRefusal } from './write-redundancy.js';
-import { tracksReads } from '../../store/reclaim/eviction-policy.js';
 
 /** Long enough for an orchestrator to stop the remaining nodes after the first one has handed over. */
 const DEFERRED_UPKEEP_MS = 30_000;

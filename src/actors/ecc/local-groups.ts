@@ -2,34 +2,34 @@
  * Manages the groups that this node participates in (local-group.ts). It opens and closes them as the map changes, and
  * handles their shared concerns: ticks, memory, scrubbing and transfers. It is not on the request path.
  */
+import { featuresOf } from '../../base/features.js';
+import { Slices } from '../../base/scheduling/slices.js';
+import type { GroupEpoch } from '../../core/cluster/leases/heartbeat.js';
 import {
   EMPTY_MAP,
   shardPositionOf,
   type ClusterMap,
   type Group,
   type GroupMember,
-} from '../../cluster/map/cluster-map.js';
-import { featuresOf } from '../../compat/features.js';
-import type { GroupEpoch } from '../../cluster/leases/heartbeat.js';
-import { TransferWatch, type TransferReport } from '../../recovery/transfer-watch.js';
-import { type GroupImage, heldBytesOf } from '../../replication/group-image.js';
-import { type ImageHistory, whyOutdated } from '../../replication/image-history.js';
+} from '../../core/cluster/map/cluster-map.js';
+import { TransferWatch, type TransferReport } from '../../core/recovery/transfer-watch.js';
+import { type GroupImage, heldBytesOf } from '../../core/replication/group-image.js';
+import { type ImageHistory, whyOutdated } from '../../core/replication/image-history.js';
+import type { EvictionPolicy } from '../../core/store/reclaim/eviction-policy.js';
+import type { SegmentStore } from '../../core/store/segments/segment-store.js';
+import { RebuildScheduler } from '../recovery/rebuild-scheduler.js';
+import { Scrubber, type ScrubbedGroup } from '../recovery/scrubber.js';
+import { ShardBuffers } from '../recovery/shard-buffers.js';
 import type { Checkpoints } from './disk/checkpoints.js';
 import type { KeptGroup } from './disk/kept-group.js';
 import type { GroupDeps, NodeDeps } from './group-deps.js';
-import type { RestoredImages } from './restored-images.js';
 import { GroupSteps } from './group-steps.js';
-import { LocalGroup } from './local-group.js';
 import type { MeteredPosition } from './load-meter.js';
-import type { SegmentStore } from '../../store/segments/segment-store.js';
-import type { PartitionService } from './partition/partition-service.js';
-import { RebuildScheduler } from '../recovery/rebuild-scheduler.js';
-import { newGroupReplica, type Replica } from './replica.js';
-import { Scrubber, type ScrubbedGroup } from '../recovery/scrubber.js';
-import { Slices } from '../runtime/slices.js';
-import { ShardBuffers } from '../recovery/shard-buffers.js';
+import { LocalGroup } from './local-group.js';
 import { MemoryReclaim } from './memory-reclaim.js';
-import type { EvictionPolicy } from '../../store/reclaim/eviction-policy.js';
+import type { PartitionService } from './partition/partition-service.js';
+import { newGroupReplica, type Replica } from './replica.js';
+import type { RestoredImages } from './restored-images.js';
 
 /** The maintenance rounds between searches for evictable raw segments, each of which scans all segments. */
 const UPKEEPS_PER_ADOPTION = 20;

@@ -15,8 +15,8 @@
  * of nothing, while the primaries still have plenty of memory. If the nodes that a full node asks for help free nothing
  * for a while, it notifies all nodes.
  */
-import type { NodeMemory } from '../../replication/node-memory.js';
-import { AFTER_ALL_OTHERS } from '../../store/reclaim/lasting-segments.js';
+import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
+import { AFTER_ALL_OTHERS } from '../../core/store/reclaim/lasting-segments.js';
 import type { PartitionMaintenance } from './partition/partition-maintenance.js';
 import { RemoteCleaning } from './remote-cleaning.js';
 import type { PrimaryPartition } from './replica.js';

@@ -2,9 +2,9 @@
  * Reports a node's memory use by category (data-plane.ts, ECC_BYTES) and against its memory limit. The figures are
  * exact, because segments and shards come from one pool.
  */
-import type { Replica } from './replica.js';
-import type { NodeMemory } from '../../replication/node-memory.js';
+import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
 import type { DataStats, EccBytes, EccMemory } from '../data/data-plane.js';
+import type { Replica } from './replica.js';
 
 /** @param k The number of data positions in a group. */
 export function statsOf(replicas: Iterable<Replica>, k: number, memory: NodeMemory | undefined): DataStats {

@@ -1,18 +1,18 @@
 /** Assembles a node's groups, once the cluster id that seeds the key hash and the erasure code are known. */
+import { appliedVersion } from '../../base/features.js';
 import type { ClusterId, NodeId } from '../../base/ids.js';
-import { DEFAULT_ECC_TIMINGS } from '../../cluster/leases/ecc-timings.js';
-import type { ClusterMap } from '../../cluster/map/cluster-map.js';
-import { shardCountsOf } from '../../cluster/placement/shard-counts.js';
-import { appliedVersion } from '../../compat/features.js';
-import { NodeMemory } from '../../replication/node-memory.js';
-import { TransferPace } from '../../replication/transfer-pace.js';
-import { STANDARD_LAYOUT } from '../../store/segments/layout.js';
+import { DEFAULT_ECC_TIMINGS } from '../../core/cluster/leases/ecc-timings.js';
+import type { ClusterMap } from '../../core/cluster/map/cluster-map.js';
+import { shardCountsOf } from '../../core/cluster/placement/shard-counts.js';
+import { NodeMemory } from '../../core/replication/memory/node-memory.js';
+import { TransferPace } from '../../core/replication/resync/transfer-pace.js';
+import { STANDARD_LAYOUT } from '../../core/store/segments/layout.js';
+import { nearRules } from '../../service/near/near-holds.js';
 import type { Compression } from '../compression/compression.js';
 import type { DataPeers } from './data-peers.js';
 import type { Checkpoints } from './disk/checkpoints.js';
 import type { EccRouter } from './ecc-router.js';
 import { LocalGroups, type LocalGroupsDeps } from './local-groups.js';
-import { nearRules } from './partition/near-holds.js';
 import type { ShardStoreDeps } from './ports.js';
 import { CoordinatorState } from './transactions/transaction-deps.js';
 

@@ -2,35 +2,35 @@
  * Defines the I/O interfaces of the data side in ecc mode. Adapters implement them with sockets and threads, and the
  * simulator implements them on virtual time.
  */
+import type { BufferPool } from '../../base/buffer-pool.js';
 import type { Incarnation, NodeId } from '../../base/ids.js';
 import type { Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
-import type { GroupMember } from '../../cluster/map/cluster-map.js';
-import type { Code } from '../../cluster/code-layout.js';
-import type { DataReport } from '../../cluster/leases/heartbeat.js';
-import type { ErasureCodec } from '../../erasure/erasure-codec.js';
-import type { DataMessage } from '../../replication/messages.js';
-import type { RecordPart } from '../../store/segments/decoded-record.js';
-import type { SegmentLayout } from '../../store/segments/layout.js';
-import type { MemoryRules } from '../../store/reclaim/memory-cap.js';
-import type { ScriptEngine } from '../../store/scripts.js';
-import type { Location } from '../../store/segments/layout.js';
-import type { KeyWatch } from '../../store/watch/key-watch.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import type { Code } from '../../core/cluster/code-layout.js';
+import type { DataReport } from '../../core/cluster/leases/heartbeat.js';
+import type { GroupMember } from '../../core/cluster/map/cluster-map.js';
+import type { ErasureCodec } from '../../core/erasure/erasure-codec.js';
+import type { DataMessage } from '../../core/replication/messages.js';
+import type { MemoryRules } from '../../core/store/reclaim/memory-cap.js';
+import type { ScriptEngine } from '../../core/store/scripts.js';
+import type { RecordPart } from '../../core/store/segments/decoded-record.js';
+import type { SegmentLayout } from '../../core/store/segments/layout.js';
+import type { Location } from '../../core/store/segments/layout.js';
+import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import type { CompressionOptions } from '../compression/compression.js';
 import type { ControlRequests } from '../control/control-options.js';
 import type { PublishedGrant } from '../control/ecc/lease-memory.js';
 import type { WrittenSnapshot } from '../control/snapshots/snapshot-keeper.js';
+import type { PieceSizes } from '../data/piece-sizes.js';
 import type { Forwarder } from '../data/request-router.js';
 import type { SnapshotFiles } from '../data/snapshot-files.js';
-import type { PieceSizes } from '../data/piece-sizes.js';
 import type { WorkingMemory } from '../data/working-memory.js';
 import type { RebuildPriority } from '../recovery/rebuild-scheduler.js';
 import type { RebuildPool } from '../recovery/segment-solver.js';
-import type { Scheduler } from '../runtime/scheduler.js';
 import type { DiskDeps } from './disk/checkpoints.js';
-import type { BufferPool } from '../../base/buffer-pool.js';
-import type { RestoredImages } from './restored-images.js';
 import type { newGroupReplica } from './replica.js';
+import type { RestoredImages } from './restored-images.js';
 
 export interface DataPeer {
   readonly nodeId: NodeId;

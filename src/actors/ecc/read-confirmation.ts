@@ -12,9 +12,9 @@
  * event-loop iteration share one query. An unanswered query is repeated, and fails with the next change of the group.
  */
 import type { NodeId } from '../../base/ids.js';
-import { sameMember, type Group, type GroupMember } from '../../cluster/map/cluster-map.js';
-import type { DataMessage, ShardReply } from '../../replication/messages.js';
-import type { Scheduler } from '../runtime/scheduler.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { sameMember, type Group, type GroupMember } from '../../core/cluster/map/cluster-map.js';
+import type { DataMessage, ShardReply } from '../../core/replication/messages.js';
 
 export interface ReadConfirmationDeps {
   readonly self: GroupMember;

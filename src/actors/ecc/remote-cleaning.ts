@@ -5,7 +5,7 @@
  * It waits only while its parity shrinks. Bytes that a wait has failed to free are left out of later estimates, so an
  * estimate that is too high stalls writers once, and not at every shortage.
  */
-import type { NodeMemory } from '../../replication/node-memory.js';
+import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
 
 /** How long an estimate is reused, since it visits every segment. */
 const ESTIMATE_MS = 20;

@@ -4,18 +4,18 @@
  */
 import { assert } from '../../base/assert.js';
 import type { ClusterId } from '../../base/ids.js';
-import { type Group, type GroupMember, shardPositionOf } from '../../cluster/map/cluster-map.js';
-import type { ValuePacker } from '../../compression/value-packer.js';
-import type { ErasureCodec } from '../../erasure/erasure-codec.js';
-import type { GroupHoldings } from '../../replication/group-image.js';
-import type { GroupJournal } from '../../replication/group-journal.js';
-import { GroupReplica } from '../../replication/group-replica.js';
-import type { GroupPort } from '../../replication/messages.js';
-import type { NodeMemory, Pressure } from '../../replication/node-memory.js';
-import type { Note, Notes } from '../../replication/notes.js';
-import type { TransferPace } from '../../replication/transfer-pace.js';
-import { seedOfCluster, SipKeyHash } from '../../store/index/key-hash.js';
-import type { SegmentStore } from '../../store/segments/segment-store.js';
+import { type Group, type GroupMember, shardPositionOf } from '../../core/cluster/map/cluster-map.js';
+import type { ValuePacker } from '../../core/compression/value-packer.js';
+import type { ErasureCodec } from '../../core/erasure/erasure-codec.js';
+import type { GroupHoldings } from '../../core/replication/group-image.js';
+import type { GroupJournal } from '../../core/replication/group-journal.js';
+import { GroupReplica } from '../../core/replication/group-replica.js';
+import type { NodeMemory, Pressure } from '../../core/replication/memory/node-memory.js';
+import type { GroupPort } from '../../core/replication/messages.js';
+import type { Note, Notes } from '../../core/replication/notes.js';
+import type { TransferPace } from '../../core/replication/resync/transfer-pace.js';
+import { seedOfCluster, SipKeyHash } from '../../core/store/index/key-hash.js';
+import type { SegmentStore } from '../../core/store/segments/segment-store.js';
 
 /** A partition as seen by its primary. */
 export interface PrimaryPartition {
@@ -62,7 +62,7 @@ export interface PrimaryPartition {
   readonly memory: PartitionMemory;
 }
 
-/** The memory available to a partition's writes across all of its members (replication/primary-memory.ts). */
+/** The memory available to a partition's writes across all of its members (memory/primary-memory.ts). */
 export interface PartitionMemory {
   /** The maximum cost of a change now. Infinity if no member has a memory limit. */
   readonly allowanceBytes: number;

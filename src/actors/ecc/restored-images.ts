@@ -4,17 +4,17 @@
  * has no replica of that group, and so answers nothing about it.
  */
 import type { ClusterId } from '../../base/ids.js';
-import { type ClusterMap, type GroupMember, inSyncMember } from '../../cluster/map/cluster-map.js';
-import type { SavedIncarnation } from '../../cluster/leases/heartbeat.js';
+import type { SavedIncarnation } from '../../core/cluster/leases/heartbeat.js';
+import { type ClusterMap, type GroupMember, inSyncMember } from '../../core/cluster/map/cluster-map.js';
+import type { ReadImage } from '../../core/replication/codecs/image-codec.js';
 import {
   discard,
   fitsPosition,
   type GroupImage,
   hasRestartedEmpty,
   isUndecided,
-} from '../../replication/group-image.js';
-import type { ReadImage } from '../../replication/image-codec.js';
-import { SlabPool } from '../../store/segments/slab-pool.js';
+} from '../../core/replication/group-image.js';
+import { SlabPool } from '../../core/store/segments/slab-pool.js';
 
 export interface RestoredImagesListener {
   /** Called when the cluster has no further use for the image file of that group. */

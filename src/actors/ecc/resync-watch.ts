@@ -2,8 +2,8 @@
  * Reacts to a resync that does not fit under the node's memory limit, which would otherwise be sent the same segments
  * again and again. It raises a derived limit, or else pauses the resync with a backoff.
  */
-import { ResyncBackoff } from '../../recovery/resync-backoff.js';
-import type { NodeMemory } from '../../replication/node-memory.js';
+import { ResyncBackoff } from '../../core/recovery/resync-backoff.js';
+import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
 import type { ShardStoreDeps } from './ports.js';
 import type { Replica } from './replica.js';
 

@@ -3,7 +3,7 @@
  * are most of an idle node's cost, so five ticks are merged into one while there is only plain request traffic, and
  * fifty while there is nothing to do.
  */
-import { untilNext, type Scheduler } from '../runtime/scheduler.js';
+import { untilNext, type Scheduler } from '../../base/scheduling/scheduler.js';
 
 const TICK_MS = 10;
 const UPKEEP_TICKS = 5;

@@ -6,6 +6,7 @@
  * A report applies to one epoch. A newer epoch in the map voids it.
  */
 import { DcacheError } from '../../base/errors.js';
+import type { UnavailableGroup } from '../../core/cluster/leases/heartbeat.js';
 import {
   EMPTY_MAP,
   membersOf,
@@ -14,8 +15,7 @@ import {
   type Group,
   type GroupMember,
   type PartitionName,
-} from '../../cluster/map/cluster-map.js';
-import type { UnavailableGroup } from '../../cluster/leases/heartbeat.js';
+} from '../../core/cluster/map/cluster-map.js';
 
 export class UnavailableGroups {
   private map: ClusterMap = EMPTY_MAP;

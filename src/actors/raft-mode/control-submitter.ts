@@ -1,6 +1,6 @@
 /** Submits proposals, read-index requests and the applied index to the control side, with backpressure. */
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { ControlRequests } from '../control/control-options.js';
-import type { Scheduler } from '../runtime/scheduler.js';
 import type { StateMachine } from './state-machine.js';
 import type { Proposal } from './write-path.js';
 

@@ -5,10 +5,10 @@
  */
 import { InvariantViolation } from '../../base/assert.js';
 import type { Logger } from '../../base/log.js';
+import { NO_DICTIONARIES } from '../../core/cluster/dictionaries/dictionaries.js';
 import type { Compression } from '../compression/compression.js';
-import type { WrittenSnapshot } from '../control/snapshots/snapshot-keeper.js';
 import type { ControlEvent } from '../control/events.js';
-import { NO_DICTIONARIES } from '../../cluster/dictionaries/dictionaries.js';
+import type { WrittenSnapshot } from '../control/snapshots/snapshot-keeper.js';
 import type { SnapshotFile, SnapshotFiles } from '../data/snapshot-files.js';
 import { writeSnapshot } from '../data/write-snapshot.js';
 import type { Router } from './raft-router.js';

@@ -2,7 +2,7 @@
  * Keeps expired keys out of scans. Only the log expires keys (I2), and it may lag behind the clock by the interval of the leader's
  * housekeeping. A page with such a key is therefore read again after a request has advanced the log's time.
  */
-import type { KvRequest, ScanEntry } from '../../store/requests.js';
+import type { KvRequest, ScanEntry } from '../../core/store/requests.js';
 import type { PendingRequest } from '../data/pending-request.js';
 
 export interface ExpiredListingsDeps {

@@ -1,7 +1,7 @@
 /** Holds back the confirmed reads of any node in raft mode that would see a part of a staged batch (I50). */
-import type { ReadKey } from '../../store/overlay/overlay-key.js';
-import { KeyNeeded } from '../../store/scripts.js';
-import type { LoggedBatches } from '../../store/staged/logged-batches.js';
+import type { ReadKey } from '../../core/store/overlay/overlay-key.js';
+import { KeyNeeded } from '../../core/store/scripts.js';
+import type { LoggedBatches } from '../../core/store/staged/logged-batches.js';
 import { LockWaiters } from './lock-waiters.js';
 import type { PendingRead } from './read-path.js';
 

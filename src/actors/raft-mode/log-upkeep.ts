@@ -2,12 +2,12 @@
  * Logs what only the leader knows: its clock, which decides expiry (docs/internals/replication.md, I2), and its memory
  * rules. They go into the header of each batch, or into a maintenance entry if no client writes.
  */
-import type { ClusterView } from '../../cluster/view.js';
-import { appliedVersion, featuresOf } from '../../compat/features.js';
-import type { LogTime } from '../../store/log/log-clock.js';
-import type { LoggedWrite } from '../../store/log/logged-writes.js';
-import { type MemoryRules, sameRules } from '../../store/reclaim/memory-cap.js';
-import type { KvStore } from '../../store/store.js';
+import { appliedVersion, featuresOf } from '../../base/features.js';
+import type { ClusterView } from '../../core/cluster/view.js';
+import type { LogTime } from '../../core/store/log/log-clock.js';
+import type { LoggedWrite } from '../../core/store/log/logged-writes.js';
+import { type MemoryRules, sameRules } from '../../core/store/reclaim/memory-cap.js';
+import type { KvStore } from '../../core/store/store.js';
 import type { RaftModeClock } from './raft-mode-clock.js';
 import type { ReservedKeys } from './reserved-keys.js';
 import type { BatchHeader, Proposal, WritePath } from './write-path.js';

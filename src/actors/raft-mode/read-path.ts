@@ -5,8 +5,8 @@
  *
  * A request or its reply can be lost. Reads have no effects, so an unanswered request is simply repeated.
  */
-import type { ReadRequest } from '../../store/requests.js';
-import type { ScriptedTransaction } from '../../store/scripts.js';
+import type { ReadRequest } from '../../core/store/requests.js';
+import type { ScriptedTransaction } from '../../core/store/scripts.js';
 import type { PendingRequest } from '../data/pending-request.js';
 
 /** A read, or a script that may need no log entry (unlogged-scripts.ts). */

@@ -4,11 +4,11 @@
  * and a follower then leaves its reads to the leader.
  */
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
-import type { KeyWatch } from '../../store/watch/key-watch.js';
-import { MAX_RESERVATION_WAIT_MS } from '../../store/watch/reservations.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import type { KeyWatch } from '../../core/store/watch/key-watch.js';
+import { MAX_RESERVATION_WAIT_MS } from '../../core/store/watch/reservations.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import { findKey, ReservationWaits } from '../data/reservation-waits.js';
-import type { Scheduler } from '../runtime/scheduler.js';
 import type { StateMachine } from './state-machine.js';
 import type { WritePath } from './write-path.js';
 

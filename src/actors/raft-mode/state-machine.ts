@@ -7,15 +7,19 @@
  */
 import { assert } from '../../base/assert.js';
 import { ENTRY_KIND } from '../../base/entry-kind.js';
-import { applyDictionaryCommand, NO_DICTIONARIES, type Dictionaries } from '../../cluster/dictionaries/dictionaries.js';
-import { decodeDictionaryCommand } from '../../cluster/dictionaries/dictionary-codec.js';
-import { decodeMemberCommand } from '../../cluster/membership/member-codec.js';
-import type { Entry } from '../../raft/types.js';
-import { LastDeletes } from '../../store/log/last-deletes.js';
-import { pauseAt } from '../../store/log/expiry-pause.js';
-import { decodeWriteBatch } from '../../store/log/write-batch.js';
-import type { WriteReply } from '../../store/requests.js';
-import type { KvStore } from '../../store/store.js';
+import {
+  applyDictionaryCommand,
+  NO_DICTIONARIES,
+  type Dictionaries,
+} from '../../core/cluster/dictionaries/dictionaries.js';
+import { decodeDictionaryCommand } from '../../core/cluster/dictionaries/dictionary-codec.js';
+import { decodeMemberCommand } from '../../core/cluster/membership/member-codec.js';
+import type { Entry } from '../../core/raft/types.js';
+import { pauseAt } from '../../core/store/log/expiry-pause.js';
+import { LastDeletes } from '../../core/store/log/last-deletes.js';
+import { decodeWriteBatch } from '../../core/store/log/write-batch.js';
+import type { WriteReply } from '../../core/store/requests.js';
+import type { KvStore } from '../../core/store/store.js';
 
 type Replies = readonly (WriteReply | undefined)[];
 

@@ -4,10 +4,16 @@
  * A script is *confirmed* once this node has applied a read index that was requested after the script arrived. Every
  * later state of the local store is then recent enough for it, so it needs one confirmation at most and cannot starve.
  */
-import type { ReadKey } from '../../store/overlay/transaction-overlay.js';
-import type { KeyRequest, KvReply, SeenKey } from '../../store/requests.js';
-import { isLongScript, isStaged, KeyNeeded, type ScriptedTransaction, type ScriptEngine } from '../../store/scripts.js';
-import type { KvStore } from '../../store/store.js';
+import type { ReadKey } from '../../core/store/overlay/transaction-overlay.js';
+import type { KeyRequest, KvReply, SeenKey } from '../../core/store/requests.js';
+import {
+  isLongScript,
+  isStaged,
+  KeyNeeded,
+  type ScriptedTransaction,
+  type ScriptEngine,
+} from '../../core/store/scripts.js';
+import type { KvStore } from '../../core/store/store.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import { unlessLocked } from './locked-reads.js';
 

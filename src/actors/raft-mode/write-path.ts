@@ -10,12 +10,12 @@
 import { assertNever } from '../../base/assert.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { DropReason } from '../../raft/messages.js';
-import type { LoggedWrite } from '../../store/log/logged-writes.js';
-import { encodeWriteBatch, WRITE_OVERHEAD_BYTES, type WriteBatch } from '../../store/log/write-batch.js';
-import { NotedMisses } from '../../store/noted-misses.js';
-import { requestBytes } from '../../store/request-sizes.js';
-import type { KeyWrite, ReadReply, ReadRequest, WriteReply, WriteRequest } from '../../store/requests.js';
+import type { DropReason } from '../../core/raft/messages.js';
+import type { LoggedWrite } from '../../core/store/log/logged-writes.js';
+import { encodeWriteBatch, WRITE_OVERHEAD_BYTES, type WriteBatch } from '../../core/store/log/write-batch.js';
+import { NotedMisses } from '../../core/store/noted-misses.js';
+import { requestBytes } from '../../core/store/request-sizes.js';
+import type { KeyWrite, ReadReply, ReadRequest, WriteReply, WriteRequest } from '../../core/store/requests.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import { PIECE_SIZES, type PieceSizes } from '../data/piece-sizes.js';
 import { UploadQueue, type UploadStep } from './upload-queue.js';

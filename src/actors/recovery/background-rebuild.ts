@@ -6,9 +6,9 @@
  */
 import { asDcacheError } from '../../base/errors.js';
 import { errorFields, type Logger } from '../../base/log.js';
-import type { Scheduler } from '../runtime/scheduler.js';
-import type { DegradedReads } from './degraded-reads.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { Replica } from '../ecc/replica.js';
+import type { DegradedReads } from './degraded-reads.js';
 
 export interface BackgroundRebuildDeps {
   readonly group: number;

@@ -10,11 +10,11 @@
  */
 import { DcacheError } from '../../base/errors.js';
 import type { NodeId } from '../../base/ids.js';
-import type { NodeMemory } from '../../replication/node-memory.js';
-import type { Segment } from '../../store/segments/segment.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
+import type { Segment } from '../../core/store/segments/segment.js';
 import type { SegmentRebuilder } from '../ecc/ports.js';
 import type { Replica } from '../ecc/replica.js';
-import type { Scheduler } from '../runtime/scheduler.js';
 import type { RebuildPriority, RebuildScheduler, RebuildPermit } from './rebuild-scheduler.js';
 import { RebuiltCache } from './rebuilt-cache.js';
 import { type SegmentSolver, TriedPlans } from './segment-solver.js';

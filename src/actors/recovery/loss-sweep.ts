@@ -22,11 +22,11 @@
  * is rolled back, and its segments become suspects again.
  */
 import { errorFields, type Logger } from '../../base/log.js';
-import type { Group } from '../../cluster/map/cluster-map.js';
-import type { Segment } from '../../store/segments/segment.js';
-import type { SegmentTable } from '../../store/segments/segment-table.js';
-import type { DegradedReads } from './degraded-reads.js';
+import type { Group } from '../../core/cluster/map/cluster-map.js';
+import type { Segment } from '../../core/store/segments/segment.js';
+import type { SegmentTable } from '../../core/store/segments/segment-table.js';
 import type { PrimaryPartition, Replica } from '../ecc/replica.js';
+import type { DegradedReads } from './degraded-reads.js';
 
 export interface LossSweepDeps {
   readonly k: number;

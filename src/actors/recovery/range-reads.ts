@@ -7,14 +7,14 @@
  * holder. If a holder is slow or has another shard, a second attempt without it runs beside the first. A read that
  * these cannot finish fails, and the caller rebuilds the whole segment, which also finds corrupt shards.
  */
-import { type Group, type GroupMember, sameMember } from '../../cluster/map/cluster-map.js';
-import { type ErasureCode, hasPosition, type PositionSet, withPosition } from '../../erasure/erasure-code.js';
-import { addTerm, isVerified, planRange, type RangeSource, xorWords } from '../../recovery/range-code.js';
-import type { DataMessage, RangeReply, RangeRequest, ShardRange } from '../../replication/messages.js';
-import { MAX_REPLY_WORDS, replyWords, TERM_HEADER_WORDS } from '../../replication/range-codec.js';
-import type { Segment } from '../../store/segments/segment.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { type Group, type GroupMember, sameMember } from '../../core/cluster/map/cluster-map.js';
+import { type ErasureCode, hasPosition, type PositionSet, withPosition } from '../../core/erasure/erasure-code.js';
+import { addTerm, isVerified, planRange, type RangeSource, xorWords } from '../../core/recovery/range-code.js';
+import { MAX_REPLY_WORDS, replyWords, TERM_HEADER_WORDS } from '../../core/replication/codecs/range-codec.js';
+import type { DataMessage, RangeReply, RangeRequest, ShardRange } from '../../core/replication/messages.js';
+import type { Segment } from '../../core/store/segments/segment.js';
 import type { Replica } from '../ecc/replica.js';
-import type { Scheduler } from '../runtime/scheduler.js';
 
 /** After this time without a reply, other shards are tried. */
 const SLOW_MS = 100;

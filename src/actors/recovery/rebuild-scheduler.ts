@@ -1,10 +1,10 @@
 /**
  * Limits the concurrent segment rebuilds of a node across all its groups. It allows as many as free memory has buffers
- * for, and always at least one, for which there is a reserve (replication/memory-reserve.ts). Urgent rebuilds never
+ * for, and always at least one, for which there is a reserve (memory/memory-reserve.ts). Urgent rebuilds never
  * wait for background ones (for learners, for holders that stay down, and for scrubs): each priority has its own
  * permits, and urgent rebuilds go first when memory is short.
  */
-import type { NodeMemory } from '../../replication/node-memory.js';
+import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
 
 /**
  * The maximum number of concurrent rebuilds per priority. A rebuild is a few network hops and little work. The urgent

@@ -2,13 +2,13 @@
  * A cache of the raw segments that an acting primary could do without because it has folded them: those that it has
  * rebuilt or sealed itself. The bytes live in the store, and eviction drops them there, oldest first.
  *
- * I59: the cache yields to values. Its memory never counts as a shortage (replication/node-memory.ts), and is given up
+ * I59: the cache yields to values. Its memory never counts as a shortage (memory/node-memory.ts), and is given up
  * as soon as something else needs it.
  */
-import type { NodeMemory } from '../../replication/node-memory.js';
-import type { SegmentTable } from '../../store/segments/segment-table.js';
-import type { Segment } from '../../store/segments/segment.js';
-import { REGION_BYTES } from '../../store/segments/slab-pool.js';
+import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
+import type { Segment } from '../../core/store/segments/segment.js';
+import type { SegmentTable } from '../../core/store/segments/segment-table.js';
+import { REGION_BYTES } from '../../core/store/segments/slab-pool.js';
 
 interface Rebuilt {
   readonly table: SegmentTable;

@@ -2,8 +2,8 @@
  * Accounts for the decoded records of one group, and keeps the recent ones for a second or two. That serves hot keys,
  * the upper pages of collections, and the later phases of a transaction without another round trip.
  */
-import type { NodeMemory } from '../../replication/node-memory.js';
-import type { DecodedRecord } from '../../store/segments/decoded-record.js';
+import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
+import type { DecodedRecord } from '../../core/store/segments/decoded-record.js';
 
 const GENERATION_MS = 1_000;
 const GENERATION_BYTES = 256 * 1024;

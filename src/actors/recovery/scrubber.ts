@@ -6,8 +6,8 @@
  */
 import { errorFields, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { ScrubProgress, ScrubRun } from '../../service/scrub-run.js';
-import type { Scheduler } from '../runtime/scheduler.js';
 import type { Finding, StripeFindings } from './stripe-check.js';
 
 /** The scrubber's view of one of this node's groups. */

@@ -5,9 +5,14 @@
  */
 import type { NodeId } from '../../base/ids.js';
 import { errorFields, type Logger } from '../../base/log.js';
-import type { RebuildPattern } from '../../erasure/solver.js';
-import { type NamedSegment, planRebuilds, type RebuildJob, type RebuildPlan } from '../../recovery/rebuild-plan.js';
-import { hashBytes } from '../../store/segments/byte-hash.js';
+import type { RebuildPattern } from '../../core/erasure/solver.js';
+import {
+  type NamedSegment,
+  planRebuilds,
+  type RebuildJob,
+  type RebuildPlan,
+} from '../../core/recovery/rebuild-plan.js';
+import { hashBytes } from '../../core/store/segments/byte-hash.js';
 import type { RebuildPriority } from './rebuild-scheduler.js';
 import type { ShardSet } from './shard-set.js';
 

@@ -7,10 +7,10 @@
  * Their data may be stale, which the checksums reveal.
  */
 import type { NodeId } from '../../base/ids.js';
-import { sameMember, type GroupMember } from '../../cluster/map/cluster-map.js';
-import type { DataMessage, ShardReply } from '../../replication/messages.js';
-import type { NodeMemory } from '../../replication/node-memory.js';
-import type { Scheduler } from '../runtime/scheduler.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { sameMember, type GroupMember } from '../../core/cluster/map/cluster-map.js';
+import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
+import type { DataMessage, ShardReply } from '../../core/replication/messages.js';
 import type { ShardSet } from './shard-set.js';
 
 export interface ShardFetcherDeps {

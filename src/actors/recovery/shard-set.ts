@@ -11,8 +11,8 @@ import {
   type RebuildJob,
   type RebuildPlan,
   sameSegment,
-} from '../../recovery/rebuild-plan.js';
-import type { DataShard, ShardReply } from '../../replication/messages.js';
+} from '../../core/recovery/rebuild-plan.js';
+import type { DataShard, ShardReply } from '../../core/replication/messages.js';
 import type { ShardBuffers } from './shard-buffers.js';
 
 type Shards = Pick<ShardReply, 'data' | 'parity'>;

@@ -8,17 +8,17 @@
  * and a corrupt shard is recreated from the same bytes in that iteration. `refold` folds in the segments that a shard
  * owes in the same way. Recovery owns one instance per group.
  */
-import { asDcacheError } from '../../base/errors.js';
 import { bytesEqual } from '../../base/bytes.js';
+import { asDcacheError } from '../../base/errors.js';
 import type { NodeId } from '../../base/ids.js';
 import { errorFields, type Logger } from '../../base/log.js';
-import { hashBytes } from '../../store/segments/byte-hash.js';
-import type { Segment } from '../../store/segments/segment.js';
-import type { Contribution } from '../../replication/messages.js';
-import type { ParityShards } from '../../replication/parity-shards.js';
+import type { Contribution } from '../../core/replication/messages.js';
+import type { ParityShards } from '../../core/replication/parity-shards.js';
+import { hashBytes } from '../../core/store/segments/byte-hash.js';
+import type { Segment } from '../../core/store/segments/segment.js';
 import type { SegmentRebuilder } from '../ecc/ports.js';
-import type { RebuildScheduler } from './rebuild-scheduler.js';
 import type { Replica } from '../ecc/replica.js';
+import type { RebuildScheduler } from './rebuild-scheduler.js';
 import { type SegmentSolver, TriedPlans } from './segment-solver.js';
 import type { ShardBuffers } from './shard-buffers.js';
 import type { ShardFetcher } from './shard-fetcher.js';

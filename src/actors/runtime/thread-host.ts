@@ -15,8 +15,8 @@ import { setImmediate as nextIteration } from 'node:timers/promises';
 import { workerData, type MessagePort } from 'node:worker_threads';
 import { assert } from '../../base/assert.js';
 import { DcacheError, EXIT_DATA, EXIT_INTERNAL } from '../../base/errors.js';
+import { gathering } from '../../base/scheduling/flush-policy.js';
 import type { ActorFactory } from './actor.js';
-import { gathering } from './flush-policy.js';
 import { handedOver } from './hand-over.js';
 import { encodeError, type WireError } from './wire-error.js';
 

@@ -1,7 +1,7 @@
 /** Estimates the memory of an attempt of a staged program, and claims it as it grows. */
 import { toLatin1 } from '../../base/bytes.js';
-import type { ReadKey } from '../../store/overlay/overlay-key.js';
-import type { GetReply, GetRequest } from '../../store/requests.js';
+import type { ReadKey } from '../../core/store/overlay/overlay-key.js';
+import type { GetReply, GetRequest } from '../../core/store/requests.js';
 import type { KeySnapshot } from '../data/key-snapshots.js';
 import type { ExecutionClaim } from './execution-claim.js';
 import type { KeySource } from './key-source.js';

@@ -2,12 +2,12 @@
 import { toLatin1 } from '../../base/bytes.js';
 import { forEachPaced } from '../../base/paced.js';
 import { Prng } from '../../base/prng.js';
-import { fieldsIn } from '../../store/hashes/fields.js';
-import type { RemoteKeys } from '../../store/overlay/overlay-key.js';
-import { isStorableKey } from '../../store/request-checks.js';
-import { ALWAYS, FOREVER, type KeyRequest, type Script } from '../../store/requests.js';
-import type { BuiltKeys, ScriptEngine, StagedProgram, StagedResult } from '../../store/scripts.js';
-import type { BatchEffects, StoredKey } from '../../store/staged/plan-batch.js';
+import { fieldsIn } from '../../core/store/collections/fields.js';
+import type { RemoteKeys } from '../../core/store/overlay/overlay-key.js';
+import { isStorableKey } from '../../core/store/request-checks.js';
+import { ALWAYS, FOREVER, type KeyRequest, type Script } from '../../core/store/requests.js';
+import type { BuiltKeys, ScriptEngine, StagedProgram, StagedResult } from '../../core/store/scripts.js';
+import type { BatchEffects, StoredKey } from '../../core/store/staged/plan-batch.js';
 import type { ExecutionClaim } from './execution-claim.js';
 import { inSlices, type KeySource } from './key-source.js';
 import { MeteredKeys } from './metered-keys.js';

@@ -9,10 +9,10 @@ import { fromLatin1 } from '../../base/bytes.js';
 import { groupsOf } from '../../base/groups.js';
 import type { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
-import { pageTagOf } from '../../store/hashes/bucket-tables.js';
-import { encodeFields, type Field, fieldsIn } from '../../store/hashes/fields.js';
-import { encodeAny } from '../../store/hashes/hash-answers.js';
-import type { GetRequest } from '../../store/requests.js';
+import { pageTagOf } from '../../core/store/collections/bucket-tables.js';
+import { encodeFields, type Field, fieldsIn } from '../../core/store/collections/fields.js';
+import { encodeAny } from '../../core/store/collections/hash-answers.js';
+import type { GetRequest } from '../../core/store/requests.js';
 import { describeRead, FetchedKey, pagesAround } from '../data/fetched-keys.js';
 import { wholeRead } from '../data/key-snapshots.js';
 

@@ -1,8 +1,8 @@
 /** The mode and size of a cluster that a benchmark starts. */
 import { DcacheError } from '../../base/errors.js';
 import { isMode, MODES, type Mode } from '../../base/ids.js';
-import { checkCode, defaultCode, type Code } from '../../cluster/code-layout.js';
-import { DEFAULT_NODES, MAX_DEFAULT_NODES } from '../../cluster/default-layout.js';
+import { checkCode, defaultCode, type Code } from '../../core/cluster/code-layout.js';
+import { DEFAULT_NODES, MAX_DEFAULT_NODES } from '../../core/cluster/default-layout.js';
 
 export interface ClusterShape {
   readonly mode: Mode;

@@ -5,11 +5,11 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { ClusterReport } from '../../reports/cluster-report.js';
-import { fetchClusterReport } from '../../grpc/cluster-client.js';
 import { assertNever } from '../../base/assert.js';
 import { DcacheError, EXIT_RESTART } from '../../base/errors.js';
-import { committedIn, isFullyRedundant } from '../../cluster/redundancy.js';
+import { committedIn, isFullyRedundant } from '../../core/cluster/redundancy.js';
+import { fetchClusterReport } from '../../net/grpc/cluster-client.js';
+import type { ClusterReport } from '../../service/reports/cluster-report.js';
 import type { FaultStep } from '../workload/fault-schedule.js';
 import { freePorts } from './free-ports.js';
 import { OPEN, type LinkCondition } from './link-flow.js';

@@ -2,13 +2,13 @@
  * Implements `dcache demo`, in which a private cluster loses two of five nodes and no data. This module holds the
  * scenario without its presentation: it reports progress through `DemoEvents` and returns the outcome.
  */
-import type { ClusterReport } from '../../reports/cluster-report.js';
 import { DcacheError } from '../../base/errors.js';
-import { bufferCodec } from '../../client/codec.js';
 import { DcacheClient } from '../../client/client.js';
+import { bufferCodec } from '../../client/codec.js';
+import { isFullyRedundant } from '../../core/cluster/redundancy.js';
+import type { ClusterReport } from '../../service/reports/cluster-report.js';
 import { resolveShape } from '../cluster/shape.js';
 import { SpawnedCluster } from '../cluster/spawned-cluster.js';
-import { isFullyRedundant } from '../../cluster/redundancy.js';
 import { inBatches } from '../run/requests.js';
 import { pause } from '../run/stop-signals.js';
 import { KEY_BYTES, keyOf, Values } from '../workload/entries.js';

@@ -1,7 +1,7 @@
 /** Periodically samples the nodes of a cluster: CPU time, memory, store size and network traffic. */
 import { execFile } from 'node:child_process';
 import { isLoopback, parseAddress } from '../../base/address.js';
-import type { ClusterReport, NodeReport } from '../../reports/cluster-report.js';
+import type { ClusterReport, NodeReport } from '../../service/reports/cluster-report.js';
 import type { NodeSample, NodeSeries, ProcessSample } from '../report/run-report.js';
 import { cpuSecondsOf, residentBytesOf } from './proc.js';
 

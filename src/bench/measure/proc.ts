@@ -1,6 +1,6 @@
 /** Reads process statistics from proc(5). Linux only. */
 import { readFileSync } from 'node:fs';
-import { processResidentBytes } from '../../system/resident-memory.js';
+import { processResidentBytes } from '../../platform/system/resident-memory.js';
 
 /** The clock ticks per second that Linux reports to user space on every platform that Node supports. */
 const TICKS_PER_SECOND = 100;

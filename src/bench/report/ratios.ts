@@ -2,7 +2,7 @@
  * Formats the ratios of the first system in a comparison to each of the others, or the reason why there is no ratio.
  */
 import { presentBytes } from '../../base/amounts.js';
-import { presentResident } from '../../reports/resident.js';
+import { presentResident } from '../../service/reports/resident.js';
 import { ratioOf } from '../measure/statistics.js';
 import type { ComparedRound, ComparedSystem, CompareReport } from './compare-report.js';
 

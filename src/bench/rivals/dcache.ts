@@ -1,7 +1,7 @@
 /** Starts dcache itself as one of the compared systems. */
-import type { ClusterReport } from '../../reports/cluster-report.js';
-import { SpawnedCluster } from '../cluster/spawned-cluster.js';
+import type { ClusterReport } from '../../service/reports/cluster-report.js';
 import { describeShape, toleratedFailures, type ClusterShape } from '../cluster/shape.js';
+import { SpawnedCluster } from '../cluster/spawned-cluster.js';
 import { DcacheConnection } from '../run/cache-connection.js';
 import type { Contender } from './rival.js';
 

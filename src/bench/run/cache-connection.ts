@@ -1,7 +1,7 @@
 /** Defines the operations that every benchmarked system supports, and implements them for dcache. */
-import type { ClientCredentials } from '../../security/client-dialer.js';
-import { bufferCodec } from '../../client/codec.js';
 import { DcacheClient } from '../../client/client.js';
+import { bufferCodec } from '../../client/codec.js';
+import type { ClientCredentials } from '../../net/security/client-dialer.js';
 
 export interface CacheConnection {
   /** Reads a key and returns whether it exists. */

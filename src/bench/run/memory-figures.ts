@@ -1,10 +1,10 @@
 /** Measures the memory that a cluster holds for a benchmark's entries, next to the theoretical minimum. */
-import type { ClusterReport } from '../../reports/cluster-report.js';
+import type { ClusterReport } from '../../service/reports/cluster-report.js';
 import { residentBytesOf } from '../measure/proc.js';
 import type { MemoryFigures, TargetDescription } from '../report/run-report.js';
 import { KEY_BYTES } from '../workload/entries.js';
-import { pause } from './stop-signals.js';
 import type { RunTarget } from './run-target.js';
+import { pause } from './stop-signals.js';
 
 /**
  * The number of polls for which memory must be unchanged, so that bytes still waiting to be applied on all nodes are

@@ -3,8 +3,8 @@
  * faults and samples the nodes.
  */
 import { asDcacheError, DcacheError } from '../../base/errors.js';
-import { committedIn, isFullyRedundant } from '../../cluster/redundancy.js';
-import type { ClusterReport } from '../../reports/cluster-report.js';
+import { committedIn, isFullyRedundant } from '../../core/cluster/redundancy.js';
+import type { ClusterReport } from '../../service/reports/cluster-report.js';
 import { closedLoop, openLoop, type SendOne, type Span } from '../measure/load.js';
 import { NodeSampler } from '../measure/node-sampler.js';
 import { RunRecorder } from '../measure/run-recorder.js';

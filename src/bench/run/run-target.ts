@@ -1,12 +1,12 @@
 /** The cluster that a run targets: either an existing one or one started for the run. */
-import type { ClusterReport } from '../../reports/cluster-report.js';
-import { fetchClusterReport } from '../../grpc/cluster-client.js';
-import { clientDialer, type ClientCredentials } from '../../security/client-dialer.js';
-import type { Dialer } from '../../security/dialer.js';
 import { DcacheError } from '../../base/errors.js';
+import { fetchClusterReport } from '../../net/grpc/cluster-client.js';
+import { clientDialer, type ClientCredentials } from '../../net/security/client-dialer.js';
+import type { Dialer } from '../../net/security/dialer.js';
+import type { ClusterReport } from '../../service/reports/cluster-report.js';
 import { LinkProxies } from '../cluster/link-proxies.js';
-import { SpawnedCluster } from '../cluster/spawned-cluster.js';
 import { toleratedFailures, type ClusterShape } from '../cluster/shape.js';
+import { SpawnedCluster } from '../cluster/spawned-cluster.js';
 import { localPids } from '../measure/node-sampler.js';
 import type { TargetDescription } from '../report/run-report.js';
 import type { FaultStep } from '../workload/fault-schedule.js';

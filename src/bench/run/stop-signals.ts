@@ -2,8 +2,8 @@
  * Handles Ctrl-C during a benchmark: everything that was started is stopped and removed, and then the command exits. A
  * second Ctrl-C exits immediately.
  */
-import { handleStopSignals } from '../../system/stop-signals.js';
 import { DcacheError } from '../../base/errors.js';
+import { handleStopSignals } from '../../platform/system/stop-signals.js';
 
 /** Runs `work` with a signal that is aborted with CANCELLED when this process receives a stop signal. */
 export async function untilStopped<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {

@@ -1,13 +1,13 @@
-import { allowFlag } from '../flags/allow-flag.js';
 import { LeftOut } from '../../base/left-out.js';
+import { allowFlag } from '../flags/allow-flag.js';
 import { Args, Flags } from '@oclif/core';
 import { presentBytes } from '../../base/amounts.js';
 import { DcacheError } from '../../base/errors.js';
-import { RDB_FORMATS, writeRdb } from '../../redis/dump/write-rdb.js';
-import { openCapture } from '../backup/open-capture.js';
+import { RDB_FORMATS, writeRdb } from '../../redis/rdb/write-rdb.js';
 import { BaseCommand, connectionFlags } from '../base-command.js';
 import { OutputFile } from '../output/output-file.js';
 import { startProgress } from '../output/progress.js';
+import { openCapture } from '../transfer/backup/open-capture.js';
 
 /** Reading the nodes and writing the file each take this part of the progress bar. */
 const HALF = 500;

@@ -1,20 +1,20 @@
 import { Flags } from '@oclif/core';
 import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
-import type { Dialer } from '../../security/dialer.js';
 import { parseAddress } from '../../base/address.js';
-import { fetchClusterReport, fetchNodeReport } from '../../grpc/cluster-client.js';
 import { DcacheError, EXIT_NEGATIVE, UnsafeAddress } from '../../base/errors.js';
-import { DEFAULT_ENDPOINT_COUNT } from '../../cluster/default-layout.js';
-import { resolveDataDir } from '../../node/data-dir.js';
-import { clientDialer, pemOf, type ClientCredentials } from '../../security/client-dialer.js';
-import { credentialsOf } from '../flags/credentials.js';
+import { DEFAULT_ENDPOINT_COUNT } from '../../core/cluster/default-layout.js';
+import { fetchClusterReport, fetchNodeReport } from '../../net/grpc/cluster-client.js';
+import { clientDialer, pemOf, type ClientCredentials } from '../../net/security/client-dialer.js';
+import type { Dialer } from '../../net/security/dialer.js';
+import { resolveDataDir } from '../../node/config/data-dir.js';
+import { readMachineLimits } from '../../platform/system/machine-limits.js';
 import { BaseCommand, connectionFlags, parseDuration, splitEndpoints } from '../base-command.js';
-import { checkCluster, type ClusterProbe } from '../doctor/cluster-checks.js';
 import { checkOwnCertificate, shownBy } from '../doctor/certificate-checks.js';
+import { checkCluster, type ClusterProbe } from '../doctor/cluster-checks.js';
 import { presentFindings } from '../doctor/finding.js';
 import { checkAddons, checkDataFolder, checkLimits, checkNode, checkPorts } from '../doctor/machine-checks.js';
-import { readMachineLimits } from '../../system/machine-limits.js';
+import { credentialsOf } from '../flags/credentials.js';
 
 export default class Doctor extends BaseCommand {
   static override summary = 'Diagnose problems with nodes and clients, and suggest fixes';

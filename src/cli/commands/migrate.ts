@@ -1,21 +1,21 @@
 import { Flags, type Interfaces } from '@oclif/core';
 import { tmpdir } from 'node:os';
 import { asDcacheError, DcacheError, EXIT_NEGATIVE } from '../../base/errors.js';
-import { openCapture } from '../backup/open-capture.js';
+import { counted, LeftOut } from '../../base/left-out.js';
 import { BaseCommand, connectionFlags, parseDuration } from '../base-command.js';
 import { allowFlag } from '../flags/allow-flag.js';
 import { scratchOf } from '../flags/temp-dir-flag.js';
-import { checkLines, DEFAULT_SHAPE, shapeOf, SourceCheck } from '../migrate/check.js';
-import { copyFromRedis } from '../migrate/from-redis.js';
-import { Target } from '../migrate/target.js';
-import { clearRedis, copyToRedis } from '../migrate/to-redis.js';
-import { verdictLines, Verifier } from '../migrate/verify.js';
 import { type Progress, startProgress } from '../output/progress.js';
-import { isUrl, parseRedisAddress, REDIS_ADDRESS_FORM } from '../redis-source/address.js';
-import { counted, LeftOut } from '../../base/left-out.js';
-import { RedisSource } from '../redis-source/redis-source.js';
 import { fetchReport } from '../report-source.js';
-import { watchEvictions } from '../restore/evictions.js';
+import { openCapture } from '../transfer/backup/open-capture.js';
+import { checkLines, DEFAULT_SHAPE, shapeOf, SourceCheck } from '../transfer/migrate/check.js';
+import { copyFromRedis } from '../transfer/migrate/from-redis.js';
+import { Target } from '../transfer/migrate/target.js';
+import { clearRedis, copyToRedis } from '../transfer/migrate/to-redis.js';
+import { verdictLines, Verifier } from '../transfer/migrate/verify.js';
+import { isUrl, parseRedisAddress, REDIS_ADDRESS_FORM } from '../transfer/redis-source/address.js';
+import { RedisSource } from '../transfer/redis-source/redis-source.js';
+import { watchEvictions } from '../transfer/restore/evictions.js';
 
 type MigrateFlags = Interfaces.InferredFlags<typeof Migrate.flags>;
 

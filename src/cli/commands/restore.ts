@@ -1,13 +1,13 @@
 import { Args, Flags } from '@oclif/core';
 import { DcacheError } from '../../base/errors.js';
+import { counted, LeftOut } from '../../base/left-out.js';
 import { BaseCommand, connectionFlags } from '../base-command.js';
 import { allowFlag } from '../flags/allow-flag.js';
 import { scratchOf, tempDirFlag } from '../flags/temp-dir-flag.js';
-import { isUrl } from '../redis-source/address.js';
-import { counted, LeftOut } from '../../base/left-out.js';
-import { watchEvictions } from '../restore/evictions.js';
-import { openInput } from '../restore/redis-files.js';
-import { restoreFiles } from '../restore/restore-files.js';
+import { isUrl } from '../transfer/redis-source/address.js';
+import { watchEvictions } from '../transfer/restore/evictions.js';
+import { openInput } from '../transfer/restore/redis-files.js';
+import { restoreFiles } from '../transfer/restore/restore-files.js';
 
 export default class Restore extends BaseCommand {
   static override summary = 'Restore a backup, or an RDB or AOF file of Redis';

@@ -1,14 +1,14 @@
 import { asDcacheError } from '../../base/errors.js';
-import { fetchActivity } from '../../grpc/cluster-client.js';
-import { FINDINGS_MS, overviewOf, type Overview } from '../../reports/status/overview.js';
-import { WORDS } from '../../reports/status/words.js';
+import { fetchActivity } from '../../net/grpc/cluster-client.js';
+import { handleInterrupt } from '../../platform/system/stop-signals.js';
+import { FINDINGS_MS, overviewOf, type Overview } from '../../service/reports/status/overview.js';
+import { WORDS } from '../../service/reports/status/words.js';
 import { askCluster } from '../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../base-command.js';
-import { isStdoutClosed, terminalWidth } from '../output/output.js';
-import { COLUMNS, overviewTables } from '../tables/overview-tables.js';
 import { reaching } from '../hints/connection-hints.js';
+import { isStdoutClosed, terminalWidth } from '../output/output.js';
 import { reportSource, type ReportSource } from '../report-source.js';
-import { handleInterrupt } from '../../system/stop-signals.js';
+import { COLUMNS, overviewTables } from '../tables/overview-tables.js';
 
 const PERIOD_MS = 2_000;
 /** Clears the screen and moves the cursor to the top left. */

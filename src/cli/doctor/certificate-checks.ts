@@ -2,8 +2,8 @@
 import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import { checkServerIdentity, connect, type ConnectionOptions, type PeerCertificate } from 'node:tls';
-import { flawOf } from '../../security/certificate-flaws.js';
 import { parseAddress } from '../../base/address.js';
+import { flawOf } from '../../net/security/certificate-flaws.js';
 import { ok, problem, warning, type Finding } from './finding.js';
 
 const DAY_MS = 86_400_000;

@@ -1,11 +1,11 @@
 /** Checks what a client needs from a cluster: enough responding nodes, and clocks that agree. */
-import { PERSISTS } from '../../cluster/membership/members.js';
-import type { ClusterReport, NodeReport } from '../../reports/cluster-report.js';
 import { parseAddress } from '../../base/address.js';
 import { asDcacheError, reasonOf, UnsafeAddress } from '../../base/errors.js';
+import { PERSISTS } from '../../core/cluster/membership/members.js';
+import type { ClusterReport, NodeReport } from '../../service/reports/cluster-report.js';
+import { electorsUp } from '../../service/reports/status/machines.js';
+import { MORE_DISK, diskProblems, summary } from '../../service/reports/status/sentences.js';
 import { startCommand } from '../hints/start-command.js';
-import { MORE_DISK, diskProblems, summary } from '../../reports/status/sentences.js';
-import { electorsUp } from '../../reports/status/machines.js';
 import { checkCertificate, type ShownCertificate } from './certificate-checks.js';
 import { ok, problem, warning, type Finding } from './finding.js';
 import { checkSettings } from './setting-checks.js';

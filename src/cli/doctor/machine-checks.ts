@@ -1,21 +1,21 @@
 /** Checks what a node needs from this machine: Node, native addons, a data directory and ports. */
 import { reasonOf } from '../../base/errors.js';
-import { freeBytesIn } from '../../disk/free-space.js';
+import { freeBytesIn } from '../../platform/disk/free-space.js';
 import { constants, type StatsFs } from 'node:fs';
 import { access, stat, statfs } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { createServer } from 'node:net';
 import { dirname, resolve } from 'node:path';
 import { isSea } from 'node:sea';
-import { chooseKernel } from '../../threads/codec-pool/xor-kernels.js';
 import { parseAddress } from '../../base/address.js';
-import { defaultNode } from '../../cluster/default-layout.js';
 import { presentBytes } from '../../base/amounts.js';
+import { defaultNode } from '../../core/cluster/default-layout.js';
+import { planConnections } from '../../net/security/connection-limits.js';
+import { derivedLimitBytes, mayExceed } from '../../node/memory/memory-limit.js';
+import { loadAllocator } from '../../platform/system/allocator.js';
+import type { MachineLimits } from '../../platform/system/machine-limits.js';
+import { chooseKernel } from '../../platform/threads/codec-pool/xor-kernels.js';
 import { ok, problem, warning, type Finding } from './finding.js';
-import { derivedLimitBytes, mayExceed } from '../../node/memory-limit.js';
-import { planConnections } from '../../security/connection-limits.js';
-import { loadAllocator } from '../../system/allocator.js';
-import type { MachineLimits } from '../../system/machine-limits.js';
 
 const require = createRequire(import.meta.url);
 /** Less free space than this on the log's disk causes a warning. */

@@ -1,7 +1,7 @@
 /** Checks that the nodes agree on their settings, have a memory limit, and admit clients at their Redis ports. */
-import type { ClusterReport } from '../../reports/cluster-report.js';
-import { memoryLimitSentence } from '../../reports/status/sentences.js';
-import { expiryPauseSentence, RESUME_EXPIRY, summarizeSettings } from '../../reports/status/settings.js';
+import type { ClusterReport } from '../../service/reports/cluster-report.js';
+import { memoryLimitSentence } from '../../service/reports/status/sentences.js';
+import { expiryPauseSentence, RESUME_EXPIRY, summarizeSettings } from '../../service/reports/status/settings.js';
 import { type Finding, ok, warning } from './finding.js';
 
 export function checkSettings(report: ClusterReport): Finding[] {

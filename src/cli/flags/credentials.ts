@@ -1,9 +1,9 @@
 /** Defines the credentials that a command presents for the operator, and how it verifies the nodes. */
 import { Flags } from '@oclif/core';
 import { readFileSync } from 'node:fs';
-import { clientDialer, type ClientCredentials } from '../../security/client-dialer.js';
-import type { Dialer } from '../../security/dialer.js';
 import { DcacheError, reasonOf } from '../../base/errors.js';
+import { clientDialer, type ClientCredentials } from '../../net/security/client-dialer.js';
+import type { Dialer } from '../../net/security/dialer.js';
 
 /**
  * These flags use the same environment variables as a node, so commands on a node's machine get the node's credentials.

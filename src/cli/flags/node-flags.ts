@@ -3,8 +3,8 @@
  * configuration file.
  */
 import { Flags } from '@oclif/core';
-import type { NodeOptions } from '../../node/node-options.js';
-import { flagOf, SETTING_NAMES, settingOf, type SettingName } from '../../node/settings.js';
+import type { NodeOptions } from '../../node/config/node-options.js';
+import { flagOf, SETTING_NAMES, settingOf, type SettingName } from '../../node/config/settings.js';
 
 /** Returns the help text and the environment variable of a setting. */
 function words(name: SettingName): { readonly description: string; readonly env: string; readonly helpValue?: string } {
@@ -99,7 +99,9 @@ export function sharedNodeArguments(flags: Readonly<Record<string, unknown>>): s
 export async function nodeOptions(flags: Readonly<Record<string, unknown>>): Promise<NodeOptions> {
   // The YAML parser is loaded only if there is a file.
   const file =
-    typeof flags.config === 'string' ? (await import('../../node/config-file.js')).readConfigFile(flags.config) : {};
+    typeof flags.config === 'string'
+      ? (await import('../../node/config/config-file.js')).readConfigFile(flags.config)
+      : {};
   const given = SETTING_NAMES.map((name) => [name, optionOf(name, flags[flagOf(name)])] as const);
   const flagged = Object.fromEntries(given.filter(([, value]) => value !== undefined));
   const origins = Object.fromEntries(Object.entries(file.origins ?? {}).filter(([name]) => !(name in flagged)));

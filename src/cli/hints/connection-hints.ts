@@ -1,7 +1,7 @@
 /** Adds the current command's connection flags to suggested commands, so that they reach the same cluster. */
 import { resolve } from 'node:path';
 import { quoted } from '../../base/shell-words.js';
-import { typedBy } from '../../reports/status/typed-commands.js';
+import { typedBy } from '../../service/reports/status/typed-commands.js';
 import { credentialFlags } from '../flags/credentials.js';
 import { programName } from './program.js';
 

@@ -3,9 +3,9 @@ import { resolve } from 'node:path';
 import { parseAddress } from '../../base/address.js';
 import type { Mode } from '../../base/ids.js';
 import { quoted } from '../../base/shell-words.js';
-import { BASE_PORT } from '../../cluster/default-layout.js';
-import type { NodeReport } from '../../reports/cluster-report.js';
-import { typedBy } from '../../reports/status/typed-commands.js';
+import { BASE_PORT } from '../../core/cluster/default-layout.js';
+import type { NodeReport } from '../../service/reports/cluster-report.js';
+import { typedBy } from '../../service/reports/status/typed-commands.js';
 
 export interface StartedNode extends Pick<
   NodeReport,

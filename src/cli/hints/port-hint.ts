@@ -1,6 +1,6 @@
 /** Detects which other port of a node the operator specified instead of the client port. */
 import { parseAddress } from '../../base/address.js';
-import { MAX_DEFAULT_NODES, defaultNode } from '../../cluster/default-layout.js';
+import { MAX_DEFAULT_NODES, defaultNode } from '../../core/cluster/default-layout.js';
 
 const KINDS = {
   controlListen: 'for other nodes',

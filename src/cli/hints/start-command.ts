@@ -5,11 +5,11 @@
 import { existsSync, readFileSync, readlinkSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { isMode } from '../../base/ids.js';
-import { defaultDataFolder, defaultNode, nodeNumberOf } from '../../cluster/default-layout.js';
-import type { ClusterReport, NodeReport } from '../../reports/cluster-report.js';
-import { machineOf } from '../../reports/status/machines.js';
-import * as anywhere from '../../reports/status/start-command.js';
 import { quoted } from '../../base/shell-words.js';
+import { defaultDataFolder, defaultNode, nodeNumberOf } from '../../core/cluster/default-layout.js';
+import type { ClusterReport, NodeReport } from '../../service/reports/cluster-report.js';
+import { machineOf } from '../../service/reports/status/machines.js';
+import * as anywhere from '../../service/reports/status/start-command.js';
 import { programName } from './program.js';
 
 /** Returns the command that restarts a node. */

@@ -1,6 +1,6 @@
 /** Stops the nodes of `cluster start` on a signal, and finds out which of them did not shut down cleanly. */
 import { EXIT_DATA, EXIT_OK, EXIT_RESTART } from '../../base/errors.js';
-import { handleStopSignals } from '../../system/stop-signals.js';
+import { handleStopSignals } from '../../platform/system/stop-signals.js';
 import type { NodeExit, SupervisedNode } from './supervised-node.js';
 
 type Stoppable = Pick<SupervisedNode, 'nodeId' | 'exited' | 'stop' | 'kill'>;

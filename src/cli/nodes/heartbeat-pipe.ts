@@ -3,7 +3,7 @@
  * channel is closed to ask it to stop, and a graceful stop may take arbitrarily long.
  */
 import { Socket } from 'node:net';
-import type { Scheduler } from '../../actors/runtime/scheduler.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
 
 /** Names the pipe's descriptor. It lacks the prefix DCACHE_, so that earlier releases ignore it. */
 export const HEARTBEAT_FD_VARIABLE = 'SUPERVISOR_HEARTBEAT_FD';

@@ -4,23 +4,23 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fetchClusterReport } from '../../grpc/cluster-client.js';
-import type { ClusterReport } from '../../reports/cluster-report.js';
-import { READS_VALUES } from '../../reports/status/sentences.js';
-import { typedBy } from '../../reports/status/typed-commands.js';
-import { dialerOfEnvironment } from '../flags/credentials.js';
 import { DcacheError, EXIT_RESTART } from '../../base/errors.js';
 import type { Mode } from '../../base/ids.js';
-import type { Code } from '../../cluster/code-layout.js';
-import { defaultNode } from '../../cluster/default-layout.js';
-import { resolveConfig } from '../../node/config.js';
+import type { Code } from '../../core/cluster/code-layout.js';
+import { defaultNode } from '../../core/cluster/default-layout.js';
+import { fetchClusterReport } from '../../net/grpc/cluster-client.js';
+import { resolveConfig } from '../../node/config/config.js';
+import type { ClusterReport } from '../../service/reports/cluster-report.js';
+import { READS_VALUES } from '../../service/reports/status/sentences.js';
+import { typedBy } from '../../service/reports/status/typed-commands.js';
+import { dialerOfEnvironment } from '../flags/credentials.js';
 import { basePortFlag, nextSteps, type StartedCluster } from '../hints/next-steps.js';
-import { terminalWidth } from '../output/output.js';
 import { programName } from '../hints/program.js';
 import { startCommand } from '../hints/start-command.js';
+import { terminalWidth } from '../output/output.js';
 import { statusTable } from '../tables/status-table.js';
-import { type NodeExit, sharedEnvironment, SupervisedNode } from './supervised-node.js';
 import { ClusterShutdown } from './cluster-shutdown.js';
+import { type NodeExit, sharedEnvironment, SupervisedNode } from './supervised-node.js';
 
 const START_TIMEOUT_MS = 20_000;
 const POLL_MS = 150;

@@ -6,8 +6,8 @@
  * - A signal to the supervisor or to any worker stops all workers, and so does a restart request to the first one.
  * - The machine is ready while every worker is.
  */
-import type { Scheduler } from '../../actors/runtime/scheduler.js';
 import { EXIT_CANNOT_START, EXIT_DATA, EXIT_OK, EXIT_RESTART } from '../../base/errors.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import type { NodeExit, Supervision, SupervisedNode } from './supervised-node.js';
 import { REPORT_EVERY_MS, type StopReason, type WorkerMessage } from './worker-channel.js';
 

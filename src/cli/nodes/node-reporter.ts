@@ -2,10 +2,10 @@
  * Reports a node's status to the operator or supervisor that started it. It writes plain sentences or, if JSON logging
  * was requested, log lines, so that a log consumer sees only JSON.
  */
-import { openLogger } from '../../system/logger.js';
 import type { DcacheError } from '../../base/errors.js';
-import { workerId } from '../../cluster/membership/machines.js';
-import type { NodeOptions } from '../../node/node-options.js';
+import { workerId } from '../../core/cluster/membership/machines.js';
+import type { NodeOptions } from '../../node/config/node-options.js';
+import { openLogger } from '../../platform/system/logger.js';
 
 export interface NodeReporter {
   print(line: string): void;

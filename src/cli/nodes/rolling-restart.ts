@@ -4,15 +4,15 @@
  * other node, the command tells the operator what to do and waits until it is done. The id of a machine with
  * workers stands for all of them: its supervisor restarts them together.
  */
-import { restartNode } from '../../grpc/cluster-client.js';
-import type { Dialer } from '../../security/dialer.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
-import { isBack, rejoinProgress } from '../../cluster/redundancy.js';
-import type { ClusterReport, NodeReport } from '../../reports/cluster-report.js';
-import { serviceStateOf } from '../../reports/status/cluster-state.js';
-import { additionalWorkers, machineOf } from '../../reports/status/machines.js';
-import { summary } from '../../reports/status/sentences.js';
-import { pause } from '../../system/pause.js';
+import { isBack, rejoinProgress } from '../../core/cluster/redundancy.js';
+import { restartNode } from '../../net/grpc/cluster-client.js';
+import type { Dialer } from '../../net/security/dialer.js';
+import { pause } from '../../platform/system/pause.js';
+import type { ClusterReport, NodeReport } from '../../service/reports/cluster-report.js';
+import { serviceStateOf } from '../../service/reports/status/cluster-state.js';
+import { additionalWorkers, machineOf } from '../../service/reports/status/machines.js';
+import { summary } from '../../service/reports/status/sentences.js';
 import { startCommand } from '../hints/start-command.js';
 
 const POLL_MS = 100;

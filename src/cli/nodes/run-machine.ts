@@ -1,16 +1,16 @@
 /** Runs `node start --workers N` in the foreground: one child process per worker, which share this process's output. */
-import { eventLoopScheduler } from '../../actors/runtime/scheduler.js';
 import { assert } from '../../base/assert.js';
 import { asDcacheError, DcacheError, EXIT_RESTART } from '../../base/errors.js';
+import { eventLoopScheduler } from '../../base/scheduling/scheduler.js';
 import { isFree } from '../../bench/cluster/free-ports.js';
-import { nodeNumberOf } from '../../cluster/default-layout.js';
-import { workerId } from '../../cluster/membership/machines.js';
-import { basePortOf, nodesOf, resolveConfig } from '../../node/config.js';
-import type { NodeOptions } from '../../node/node-options.js';
+import { nodeNumberOf } from '../../core/cluster/default-layout.js';
+import { workerId } from '../../core/cluster/membership/machines.js';
+import { basePortOf, nodesOf, resolveConfig } from '../../node/config/config.js';
+import type { NodeOptions } from '../../node/config/node-options.js';
 import { checkWorkerCount, recordWorkerCount } from '../../node/workers/worker-count.js';
 import type { MachineConfig } from '../../node/workers/worker-options.js';
-import { readMachineLimits } from '../../system/machine-limits.js';
-import { handleStopSignals } from '../../system/stop-signals.js';
+import { readMachineLimits } from '../../platform/system/machine-limits.js';
+import { handleStopSignals } from '../../platform/system/stop-signals.js';
 import { sendHeartbeats } from './heartbeat-pipe.js';
 import { MachineSupervisor } from './machine-supervisor.js';
 import { SupervisedNode } from './supervised-node.js';

@@ -1,19 +1,19 @@
 /** Runs a node in the foreground: starts it, tells the operator what it is waiting for, and stops it on a signal. */
 import type { EccReport } from '../../actors/data/data-plane.js';
-import type { Code } from '../../cluster/code-layout.js';
-import { reportMap } from '../../cluster/map/map-report.js';
-import { describeService, serviceState } from '../../cluster/service-state.js';
-import { describeShortage, type ClusterView } from '../../cluster/view.js';
 import type { DcacheError } from '../../base/errors.js';
+import type { Code } from '../../core/cluster/code-layout.js';
+import { reportMap } from '../../core/cluster/map/map-report.js';
+import { describeService, serviceState } from '../../core/cluster/service-state.js';
+import { describeShortage, type ClusterView } from '../../core/cluster/view.js';
+import type { NodeOptions } from '../../node/config/node-options.js';
 import type { Node } from '../../node/node.js';
-import type { NodeOptions } from '../../node/node-options.js';
 import { startNode } from '../../node/start-node.js';
+import { standardWriter } from '../../platform/system/line-writer.js';
+import { exitBySignal, handleStopSignals } from '../../platform/system/stop-signals.js';
 import { programName } from '../hints/program.js';
 import { sendHeartbeats } from './heartbeat-pipe.js';
 import { isOrphan } from './supervised-node.js';
 import { SupervisorChannel } from './worker-channel.js';
-import { standardWriter } from '../../system/line-writer.js';
-import { exitBySignal, handleStopSignals } from '../../system/stop-signals.js';
 
 /**
  * Resolves when the node has been stopped by a signal, by `cluster stop` or by a restart request, which its supervisor

@@ -7,7 +7,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { closeSync, mkdirSync, openSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { eventLoopScheduler, type Scheduler } from '../../actors/runtime/scheduler.js';
+import { eventLoopScheduler, type Scheduler } from '../../base/scheduling/scheduler.js';
 import { HEARTBEAT_FD_VARIABLE, HeartbeatWatchdog } from './heartbeat-pipe.js';
 import type { MachineReadiness, WorkerMessage } from './worker-channel.js';
 

@@ -1,5 +1,5 @@
 /** Defines what a worker and its supervisor (machine-supervisor.ts) tell each other, and implements the worker's end. */
-import type { NodeOptions } from '../../node/node-options.js';
+import type { NodeOptions } from '../../node/config/node-options.js';
 
 /** The variable that makes `node start` a worker. Its value is MACHINE/NUMBER/WORKERS. */
 const VARIABLE = 'DCACHE_WORKER_OF';

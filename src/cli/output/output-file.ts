@@ -12,9 +12,9 @@ import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, isAbsolute, join } from 'node:path';
 import { DcacheError, reasonOf } from '../../base/errors.js';
-import { syncIfPossible } from '../../disk/durable-folder.js';
-import { sleepSync } from '../../system/line-writer.js';
-import { cleanUpOnExit } from '../../system/stop-signals.js';
+import { syncIfPossible } from '../../platform/disk/durable-folder.js';
+import { sleepSync } from '../../platform/system/line-writer.js';
+import { cleanUpOnExit } from '../../platform/system/stop-signals.js';
 
 /** The maximum number of symbolic links to follow, as in Linux. */
 const MAX_LINKS = 40;

@@ -4,19 +4,19 @@
  */
 import { createInterface } from 'node:readline/promises';
 import { setTimeout as delay } from 'node:timers/promises';
-import { acceptLosses, fetchLosses } from '../../grpc/cluster-client.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
-import type { GroupLossReport } from '../../cluster/loss/loss-report.js';
-import type { MapReport } from '../../cluster/map/map-report.js';
-import type { AcceptedLoss } from '../../cluster/map/observations.js';
-import { recoveryState } from '../../recovery/recovery-state.js';
-import type { ClusterReport } from '../../reports/cluster-report.js';
-import { explain, toBeginEmpty } from '../../reports/status/explanation.js';
-import { summary } from '../../reports/status/sentences.js';
+import type { GroupLossReport } from '../../core/cluster/loss/loss-report.js';
+import type { MapReport } from '../../core/cluster/map/map-report.js';
+import type { AcceptedLoss } from '../../core/cluster/map/observations.js';
+import { recoveryState } from '../../core/recovery/recovery-state.js';
+import { acceptLosses, fetchLosses } from '../../net/grpc/cluster-client.js';
+import type { ClusterReport } from '../../service/reports/cluster-report.js';
+import { explain, toBeginEmpty } from '../../service/reports/status/explanation.js';
+import { summary } from '../../service/reports/status/sentences.js';
 import { askCluster } from '../ask-cluster.js';
 import type { Connection } from '../base-command.js';
-import { fetchReport } from '../report-source.js';
 import { startCommand } from '../hints/start-command.js';
+import { fetchReport } from '../report-source.js';
 import { plainTable } from '../tables/tables.js';
 import { describeCopies, preparingNodes, rolledBack, splitByReadiness } from './older-copies.js';
 

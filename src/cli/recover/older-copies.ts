@@ -1,7 +1,7 @@
 /** Describes the older states to which `cluster recover --roll-back` returns partitions. */
 import { presentTime } from '../../base/amounts.js';
-import type { GroupLossReport } from '../../cluster/loss/loss-report.js';
-import type { MapReport } from '../../cluster/map/map-report.js';
+import type { GroupLossReport } from '../../core/cluster/loss/loss-report.js';
+import type { MapReport } from '../../core/cluster/map/map-report.js';
 import { plainTable } from '../tables/tables.js';
 
 /** Returns the effect of declaring the loss with a rollback to its copies. */

@@ -1,11 +1,11 @@
 /** Displays the progress of `cluster recover`: one bar per node on a terminal, and otherwise an occasional line. */
-import { startBars, type ProgressBars } from '../output/progress-bars.js';
 import {
   describeEvent,
   describeProgress,
   type ProgressEvent,
   type RecoveryEvent,
-} from '../../reports/status/recovery-events.js';
+} from '../../service/reports/status/recovery-events.js';
+import { startBars, type ProgressBars } from '../output/progress-bars.js';
 
 /** The interval between two lines about the same stage of a node when there are no bars. */
 const LINE_MS = 5_000;

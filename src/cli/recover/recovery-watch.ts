@@ -2,14 +2,14 @@
  * Holds the state of `cluster recover`. It consumes successive status reports, and reports what changed and whether the
  * watch is finished. Pure: time is an argument.
  */
-import type { ClusterReport } from '../../reports/cluster-report.js';
 import { DcacheError } from '../../base/errors.js';
-import { committedIn, hasVote } from '../../cluster/redundancy.js';
-import { recoveryState, type EntryGoal, type RecoveringNode } from '../../recovery/recovery-state.js';
-import { lostGroups, reportsLoss } from '../../reports/status/cluster-state.js';
+import { committedIn, hasVote } from '../../core/cluster/redundancy.js';
+import { recoveryState, type EntryGoal, type RecoveringNode } from '../../core/recovery/recovery-state.js';
+import type { ClusterReport } from '../../service/reports/cluster-report.js';
+import { lostGroups, reportsLoss } from '../../service/reports/status/cluster-state.js';
+import { explain, type Explanation } from '../../service/reports/status/explanation.js';
+import { progressEvent, type RecoveryEvent } from '../../service/reports/status/recovery-events.js';
 import { startCommand } from '../hints/start-command.js';
-import { explain, type Explanation } from '../../reports/status/explanation.js';
-import { progressEvent, type RecoveryEvent } from '../../reports/status/recovery-events.js';
 
 /**
  * The outcome of a watch. `whole`: all watched nodes are fully in sync. `loss`: they are, but a declared loss is

@@ -1,8 +1,8 @@
 /** Polls a cluster for `cluster recover` until all watched nodes are in sync or the timeout expires. */
-import type { ClusterReport } from '../../reports/cluster-report.js';
 import { DcacheError } from '../../base/errors.js';
-import type { RecoveryEvent } from '../../reports/status/recovery-events.js';
-import { pause } from '../../system/pause.js';
+import { pause } from '../../platform/system/pause.js';
+import type { ClusterReport } from '../../service/reports/cluster-report.js';
+import type { RecoveryEvent } from '../../service/reports/status/recovery-events.js';
 import { RecoveryWatch } from './recovery-watch.js';
 
 const POLL_MS = 250;

@@ -1,9 +1,9 @@
 /** Formats the nodes of an ecc-mode cluster as a table, with their leases, groups and bytes. */
 import { ECC_BYTES } from '../../actors/data/data-plane.js';
 import { presentBytes, presentTime } from '../../base/amounts.js';
-import type { MapReport } from '../../cluster/map/map-report.js';
-import type { NodeReport } from '../../reports/cluster-report.js';
-import { presentResident, totalResidentBytes } from '../../reports/resident.js';
+import type { MapReport } from '../../core/cluster/map/map-report.js';
+import type { NodeReport } from '../../service/reports/cluster-report.js';
+import { presentResident, totalResidentBytes } from '../../service/reports/resident.js';
 import { fittingTable, type Cell } from './tables.js';
 
 const COLUMNS = [

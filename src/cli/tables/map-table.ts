@@ -1,6 +1,6 @@
 /** Formats the cluster map for display, with one row per group and one column per position. */
-import type { ClusterReport } from '../../reports/cluster-report.js';
-import type { PositionReport } from '../../cluster/map/map-report.js';
+import type { PositionReport } from '../../core/cluster/map/map-report.js';
+import type { ClusterReport } from '../../service/reports/cluster-report.js';
 import { plainTable } from './tables.js';
 
 export function mapTable({ map, nodes }: ClusterReport): string {

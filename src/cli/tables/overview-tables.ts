@@ -1,9 +1,9 @@
 /** Formats a cluster overview for terminals. It shows as much of a node's web dashboard as fits. */
 import { presentBytes, presentTime } from '../../base/amounts.js';
 import { legible } from '../../base/legible.js';
-import { presentResident } from '../../reports/resident.js';
-import type { NodeOverview, Overview } from '../../reports/status/overview.js';
-import type { Word } from '../../reports/status/words.js';
+import { presentResident } from '../../service/reports/resident.js';
+import type { NodeOverview, Overview } from '../../service/reports/status/overview.js';
+import type { Word } from '../../service/reports/status/words.js';
 import { fittingTable, type Cell } from './tables.js';
 
 /** The column names, which are keys of WORDS, where they are explained. */

@@ -1,6 +1,7 @@
 /** Formats the state of a cluster for display: a table of nodes and a one-sentence summary. */
-import type { ClusterReport, NodeReport } from '../../reports/cluster-report.js';
 import { presentBytes, presentTime } from '../../base/amounts.js';
+import type { ClusterReport, NodeReport } from '../../service/reports/cluster-report.js';
+import { presentResident } from '../../service/reports/resident.js';
 import {
   obstacles,
   memoryLimitSentence,
@@ -13,12 +14,11 @@ import {
   undoneSentence,
   versionSentence,
   waitingSlots,
-} from '../../reports/status/sentences.js';
-import { presentResident } from '../../reports/resident.js';
+} from '../../service/reports/status/sentences.js';
+import { expiryPauseSentence, RESUME_EXPIRY, settingLines } from '../../service/reports/status/settings.js';
+import { guaranteeLines } from '../../service/reports/status/write-guarantee.js';
 import { eccTable } from './ecc-table.js';
 import { fittingTable, type Cell } from './tables.js';
-import { expiryPauseSentence, RESUME_EXPIRY, settingLines } from '../../reports/status/settings.js';
-import { guaranteeLines } from '../../reports/status/write-guarantee.js';
 
 const COLUMNS = [
   'node',

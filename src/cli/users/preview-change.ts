@@ -2,7 +2,12 @@
  * Previews a change to a user, so that the operator sees its effect, or the cluster's own error, before typing a
  * password.
  */
-import { applyUserCommand, planUserChange, type PasswordHash, type UserChange } from '../../cluster/users/users.js';
+import {
+  applyUserCommand,
+  planUserChange,
+  type PasswordHash,
+  type UserChange,
+} from '../../core/cluster/users/users.js';
 import { reportUser, type UserReport, type UserSetting } from '../../service/cluster-admin.js';
 
 /** A placeholder for any password hash. */

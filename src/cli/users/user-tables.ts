@@ -1,6 +1,6 @@
 /** Formats users as sentences and tables. Pure. */
 import { presentLine } from '../../base/bytes.js';
-import { DEFAULT_USER, type Role } from '../../cluster/users/users.js';
+import { DEFAULT_USER, type Role } from '../../core/cluster/users/users.js';
 import type { UserReport } from '../../service/cluster-admin.js';
 import { plainTable } from '../tables/tables.js';
 

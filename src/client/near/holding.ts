@@ -5,8 +5,8 @@
  */
 import { isAscii } from 'node:buffer';
 import { assertNever } from '../../base/assert.js';
+import { ALL_KEYS, type InvalidatedKeys } from '../../core/store/watch/invalidations.js';
 import type { Found, HeldKey, Promised, ReadAnswer, Term, ToHolder, ToNode } from '../../service/near/messages.js';
-import { ALL_KEYS, type InvalidatedKeys } from '../../store/watch/invalidations.js';
 import type { Copies, Lease } from './copies.js';
 
 /**

@@ -3,12 +3,12 @@
  * immediately available here falls back to the normal request path, with its retries and errors, so nothing here fails.
  */
 import { isUtf8 } from 'node:buffer';
-import { NearLink } from '../../links/near/near-link.js';
-import { LinkPool } from '../../net/link-pool.js';
-import { clearTimeout, nowMs, setImmediate, setTimeout } from '../../system/real-timers.js';
-import type { Dialer } from '../../security/dialer.js';
+import { isWrite, type KvRequest } from '../../core/store/requests.js';
+import { LinkPool } from '../../net/link/link-pool.js';
+import { NearLink } from '../../net/protocols/near/near-link.js';
+import type { Dialer } from '../../net/security/dialer.js';
+import { clearTimeout, nowMs, setImmediate, setTimeout } from '../../platform/system/real-timers.js';
 import { PROMISE_MS } from '../../service/near/messages.js';
-import { isWrite, type KvRequest } from '../../store/requests.js';
 import type { Key } from '../options.js';
 import { Copies, type Copy } from './copies.js';
 import { Holding, type OnFound } from './holding.js';

@@ -2,9 +2,9 @@
  * Implements the reads of a client with a near cache: from a local copy, else from the primary with a promise, else as
  * a normal request.
  */
-import { onAbort } from '../../system/abort-listeners.js';
-import { clearTimeout, nowMs, setTimeout } from '../../system/real-timers.js';
-import type { Dialer } from '../../security/dialer.js';
+import type { Dialer } from '../../net/security/dialer.js';
+import { onAbort } from '../../platform/system/abort-listeners.js';
+import { clearTimeout, nowMs, setTimeout } from '../../platform/system/real-timers.js';
 import type { Found } from '../../service/near/messages.js';
 import { checkCallOptions } from '../option-names.js';
 import { type CallOptions, checkTimeout, encodeKey, type Key } from '../options.js';

@@ -2,12 +2,12 @@
 import { open, rename, rm, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { DcacheError, reasonOf } from '../../base/errors.js';
-import { errorFields, type Logger } from '../../base/log.js';
-import { hasCode, syncFolder } from '../../disk/folders.js';
-import { requireSpace } from '../../disk/spool-file.js';
-import { type Backups, DUMP_FILE, type SaveStatus } from '../../redis/backup/backups.js';
 import { LeftOut } from '../../base/left-out.js';
-import { writeRdb } from '../../redis/dump/write-rdb.js';
+import { errorFields, type Logger } from '../../base/log.js';
+import { hasCode, syncFolder } from '../../platform/disk/folders.js';
+import { requireSpace } from '../../platform/disk/spool-file.js';
+import { type Backups, DUMP_FILE, type SaveStatus } from '../../redis/backup/backups.js';
+import { writeRdb } from '../../redis/rdb/write-rdb.js';
 import { takeCapture, type TakeCaptureDeps } from './take-capture.js';
 
 /** The file is flushed in steps, because one large flush would delay those of the log on the same disk. */

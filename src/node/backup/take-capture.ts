@@ -1,14 +1,14 @@
 /** Assembles the collector of a capture, for the command line and for a node that is asked for an RDB file. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DcacheError } from '../../base/errors.js';
-import { releaseOf } from '../../cluster/cluster-version.js';
-import { FEATURE_VERSIONS, featuresOf } from '../../compat/features.js';
-import { SpoolFile } from '../../disk/spool-file.js';
-import { openCaptureLink } from '../../grpc/capture-client.js';
+import { FEATURE_VERSIONS, featuresOf } from '../../base/features.js';
+import { releaseOf } from '../../core/cluster/cluster-version.js';
+import { openCaptureLink } from '../../net/grpc/capture-client.js';
+import type { Dialer } from '../../net/security/dialer.js';
+import { SpoolFile } from '../../platform/disk/spool-file.js';
 import { SpooledCapture } from '../../redis/backup/spooled-capture.js';
-import type { ClusterReport } from '../../reports/cluster-report.js';
-import type { Dialer } from '../../security/dialer.js';
 import { type CapturePlan, collectCapture } from '../../service/collect-capture.js';
+import type { ClusterReport } from '../../service/reports/cluster-report.js';
 
 /** How long a backup waits for a failover. */
 const PRIMARIES_TIMEOUT_MS = 30_000;

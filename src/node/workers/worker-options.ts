@@ -7,11 +7,11 @@ import { parseAddress } from '../../base/address.js';
 import { DcacheError } from '../../base/errors.js';
 import { isNodeId } from '../../base/ids.js';
 import { LIMITS } from '../../base/limits.js';
-import type { DefaultNode } from '../../cluster/default-layout.js';
-import { workerId } from '../../cluster/membership/machines.js';
-import type { NodeOptions } from '../node-options.js';
-import { invalid, whole } from '../option-checks.js';
-import { flagOf } from '../settings.js';
+import type { DefaultNode } from '../../core/cluster/default-layout.js';
+import { workerId } from '../../core/cluster/membership/machines.js';
+import type { NodeOptions } from '../config/node-options.js';
+import { invalid, whole } from '../config/option-checks.js';
+import { flagOf } from '../config/settings.js';
 
 /** The machine to which a worker belongs. */
 export interface MachineConfig {

@@ -3,7 +3,15 @@ import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
-import { type Command, CommandError, type CommandRow, NO_KEYS, syntaxError, toCommand, word } from '../exec/command.js';
+import {
+  type Command,
+  CommandError,
+  type CommandRow,
+  NO_KEYS,
+  syntaxError,
+  toCommand,
+  word,
+} from '../exec/definition/command.js';
 import { OK, type Reply } from '../resp/replies.js';
 import type { RedisClient } from '../server/redis-client.js';
 import { type Backups, DUMP_FILE } from './backups.js';

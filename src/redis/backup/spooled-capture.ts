@@ -1,19 +1,24 @@
 /** Reads the keys of a collected capture from its spool, one partition at a time (docs/internals/backup.md). */
 import { toLatin1 } from '../../base/bytes.js';
-import { ValuePacker } from '../../compression/value-packer.js';
+import { LeftOut } from '../../base/left-out.js';
+import { ValuePacker } from '../../core/compression/value-packer.js';
+import { databaseOf, nameOf, shownName } from '../../core/store/databases.js';
+import { seedOfCluster, SipKeyHash } from '../../core/store/index/key-hash.js';
+import { type SegmentLayout, STANDARD_LAYOUT } from '../../core/store/segments/layout.js';
+import { isHead, RECORD_HEAD, RECORD_PACKED, RECORD_VALUE, type RecordView } from '../../core/store/segments/record.js';
+import {
+  isKeyAt,
+  LiveRecords,
+  SpooledPartition,
+  type SpooledSegment,
+} from '../../core/store/snapshot/spooled-partition.js';
 import type { Collected, Spool } from '../../service/collect-capture.js';
 import { isUnfinished } from '../../service/whole-collections.js';
-import { databaseOf, nameOf, shownName } from '../../store/databases.js';
-import { seedOfCluster, SipKeyHash } from '../../store/index/key-hash.js';
-import { type SegmentLayout, STANDARD_LAYOUT } from '../../store/segments/layout.js';
-import { isHead, RECORD_HEAD, RECORD_PACKED, RECORD_VALUE, type RecordView } from '../../store/segments/record.js';
-import { isKeyAt, LiveRecords, SpooledPartition, type SpooledSegment } from '../../store/snapshot/spooled-partition.js';
-import { RdbWriter } from '../dump/rdb-writer.js';
-import type { CapturedKey, RdbFormat, RdbSource } from '../dump/write-rdb.js';
-import type { BackLengths } from '../dump/packed-lists.js';
-import { ENCODINGS, type ValueSource, writeValue } from '../dump/write-values.js';
-import { libraryCodesIn } from '../functions/library.js';
-import { LeftOut } from '../../base/left-out.js';
+import type { BackLengths } from '../rdb/packed-lists.js';
+import { RdbWriter } from '../rdb/rdb-writer.js';
+import type { CapturedKey, RdbFormat, RdbSource } from '../rdb/write-rdb.js';
+import { ENCODINGS, type ValueSource, writeValue } from '../rdb/write-values.js';
+import { libraryCodesIn } from '../scripts/functions/library.js';
 import { isComplete, largeString, SpooledCollection } from './spooled-values.js';
 
 export class SpooledCapture implements RdbSource {

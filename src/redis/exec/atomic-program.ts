@@ -2,8 +2,8 @@
  * Selects the route of a script or a list of commands. It runs in one step if it can, and otherwise as a staged batch.
  * In both cases the owner of its first key uses two-phase commit if it spans partitions.
  */
+import type { Script } from '../../core/store/requests.js';
 import type { Ask } from '../../service/ask.js';
-import type { Script } from '../../store/requests.js';
 import { askCommands, askWithRetries, possibleRetries, type Retries, retryAtFullStore } from '../fallback/index.js';
 import {
   type CommandList,

@@ -4,7 +4,7 @@
  */
 import { bytesEqual, copyBytes } from '../../base/bytes.js';
 import { fnv1a } from '../../base/fnv.js';
-import type { BranchMemo } from '../../store/keyspace.js';
+import type { BranchMemo } from '../../core/store/keyspace.js';
 
 const MAX_ENTRIES = 512;
 /** An index takes about 400 bytes, and a sorted set of a million members has about 4,000 branches. */

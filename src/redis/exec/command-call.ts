@@ -4,8 +4,8 @@
  */
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import { fromLatin1 } from '../../base/bytes.js';
+import type { Script } from '../../core/store/requests.js';
 import type { Ask } from '../../service/ask.js';
-import type { Script } from '../../store/requests.js';
 import { retryCommandAtFullStore, runInSteps } from '../fallback/index.js';
 import type { Protocol, Reply } from '../resp/replies.js';
 import {
@@ -16,16 +16,16 @@ import {
   type WatchedKey,
 } from '../scripts/program.js';
 import type { QueuedCommand, RedisClient } from '../server/redis-client.js';
-import type { BatchedCall } from './command-batch.js';
 import { replyIn, YIELDED } from './command-reply.js';
-import type { Command } from './command.js';
+import type { Command } from './definition/command.js';
+import { checkElementSizes } from './definition/element-size.js';
 import { runDirect } from './direct-command.js';
-import { checkElementSizes } from './element-size.js';
 import { LoneCommand } from './lone-command.js';
+import type { BatchedCall } from './ordering/command-batch.js';
+import type { AccessKind } from './ordering/write-order.js';
 import { isStoreFull, isTooLarge, tryOneStep } from './program-request.js';
 import { askStaged } from './staged-request.js';
 import { argumentBytes, elementsAmong, needsStaging } from './unit-size.js';
-import type { AccessKind } from './write-order.js';
 
 export function kindOf({ flags, group }: Command): AccessKind {
   if (!flags.includes('write')) return 'read';

@@ -1,7 +1,7 @@
 /** Divides a command that repeats its last arguments into commands with the same combined effect and reply. */
-import { checkKey } from '../../store/request-checks.js';
+import { checkKey } from '../../core/store/request-checks.js';
 import { isList, type Reply } from '../resp/replies.js';
-import { arg, type Command, type RepeatedElements, smallNumberIn, word } from './command.js';
+import { arg, type Command, type RepeatedElements, smallNumberIn, word } from './definition/command.js';
 
 /** The size of a chunk: a few milliseconds of work. */
 const CHUNK_WORDS = 1_000;

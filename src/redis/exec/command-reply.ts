@@ -3,7 +3,7 @@ import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Reply } from '../resp/replies.js';
 import type { CommandReplies } from '../scripts/program.js';
-import { CommandError } from './command.js';
+import { CommandError } from './definition/command.js';
 
 export class TooLargeForOneStep extends CommandError {
   constructor() {

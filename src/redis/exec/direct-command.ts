@@ -7,14 +7,14 @@ import { assert } from '../../base/assert.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { ITEMS_PER_PIECE } from '../../base/paced.js';
+import { type AnswerTo, type Keyspace, placeholderFor, type RequestOfType } from '../../core/store/keyspace.js';
+import { isWrite, type KeyRequest } from '../../core/store/requests.js';
 import type { KvAnswer } from '../../service/ask.js';
-import { type AnswerTo, type Keyspace, placeholderFor, type RequestOfType } from '../../store/keyspace.js';
-import { isWrite, type KeyRequest } from '../../store/requests.js';
 import type { Reply } from '../resp/replies.js';
-import type { Command } from './command.js';
-import { remoteContext, replyOf } from './handler.js';
+import type { Command } from './definition/command.js';
+import { remoteContext, replyOf } from './definition/handler.js';
 import { forEachKey, partlyWritten, writeEachKey } from './multi-key.js';
-import type { OrderedRequests } from './ordered-requests.js';
+import type { OrderedRequests } from './ordering/ordered-requests.js';
 import { Pace } from './pacing.js';
 
 /** The answer to a request, or the reason why it failed. */

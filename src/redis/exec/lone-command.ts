@@ -5,17 +5,17 @@
  */
 import { MalformedBytes } from '../../base/byte-reader.js';
 import { bytesEqual, fromLatin1, toLatin1 } from '../../base/bytes.js';
+import type { Features } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
-import type { Features } from '../../compat/features.js';
-import type { Collection } from '../../store/collection.js';
-import { ROOT_FIELD } from '../../store/hashes/bucket-tables.js';
-import type { Field } from '../../store/hashes/fields.js';
-import type { BranchMemo, CollectionFields, Keyspace, OpenCollection } from '../../store/keyspace.js';
-import type { ReadKey } from '../../store/overlay/overlay-key.js';
-import type { FieldReader, KeyEvent, Script } from '../../store/requests.js';
-import { KeyNeeded, type LoneResult } from '../../store/scripts.js';
-import type { KeyWatch } from '../../store/watch/key-watch.js';
-import { ROOT_NAME } from '../../types/tree-root.js';
+import type { Collection } from '../../core/store/collection.js';
+import { ROOT_FIELD } from '../../core/store/collections/bucket-tables.js';
+import type { Field } from '../../core/store/collections/fields.js';
+import type { BranchMemo, CollectionFields, Keyspace, OpenCollection } from '../../core/store/keyspace.js';
+import type { ReadKey } from '../../core/store/overlay/overlay-key.js';
+import type { FieldReader, KeyEvent, Script } from '../../core/store/requests.js';
+import { KeyNeeded, type LoneResult } from '../../core/store/scripts.js';
+import type { KeyWatch } from '../../core/store/watch/key-watch.js';
+import { ROOT_NAME } from '../../core/types/tree-root.js';
 import { type Protocol, type Reply, writtenReply } from '../resp/replies.js';
 import {
   type CommandList,
@@ -28,8 +28,8 @@ import {
 import { encodeBatch, encodeBatchResults } from '../scripts/program-batch.js';
 import { onlyPushes, withWokenKeys } from '../scripts/woken-keys.js';
 import type { BranchCache } from './branch-cache.js';
-import { type Command, hasArity } from './command.js';
-import { type CommandContext, isPaced } from './handler.js';
+import { type Command, hasArity } from './definition/command.js';
+import { type CommandContext, isPaced } from './definition/handler.js';
 
 /** The limits of a small command. They keep it far below those of a transaction. */
 const MAX_BYTES = 128 * 1024;

@@ -1,9 +1,9 @@
 /** Builds the request that carries a program (a script or a list of commands) to the node that owns its keys. */
 import { assert } from '../../base/assert.js';
 import { DcacheError } from '../../base/errors.js';
+import type { KeyRequest, Script } from '../../core/store/requests.js';
+import type { ScriptedTransaction } from '../../core/store/scripts.js';
 import type { Ask, KvAnswer } from '../../service/ask.js';
-import type { KeyRequest, Script } from '../../store/requests.js';
-import type { ScriptedTransaction } from '../../store/scripts.js';
 import { isTooMuch } from '../scripts/program.js';
 import { splitWokenKeys } from '../scripts/woken-keys.js';
 

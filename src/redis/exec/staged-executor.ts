@@ -4,16 +4,16 @@
  */
 import { DcacheError } from '../../base/errors.js';
 import { finished, forEachPaced, ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
-import { mayUseKey } from '../../cluster/users/users.js';
-import { nameOf } from '../../store/databases.js';
-import { isStorableKey } from '../../store/request-checks.js';
+import { mayUseKey } from '../../core/cluster/users/users.js';
+import { nameOf } from '../../core/store/databases.js';
+import { isStorableKey } from '../../core/store/request-checks.js';
 import type { Reply } from '../resp/replies.js';
 import { type Chunking, chunkingOf, chunksOf, joinReplies } from './command-chunks.js';
-import { CommandError } from './command.js';
-import { checkElementSizesPaced } from './element-size.js';
+import { CommandError } from './definition/command.js';
+import { checkElementSizesPaced } from './definition/element-size.js';
+import { type Handler, isPaced } from './definition/handler.js';
+import { inDatabase, keysAmong, keysAmongPaced } from './definition/key-arguments.js';
 import { Executor } from './executor.js';
-import { type Handler, isPaced } from './handler.js';
-import { inDatabase, keysAmong, keysAmongPaced } from './key-arguments.js';
 
 /** Interrupts a handler that has not written yet. It runs again once the work is done. */
 class NeedsPreparation extends Error {

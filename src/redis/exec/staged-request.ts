@@ -5,9 +5,9 @@
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { forEachPaced, ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
+import { checkKey } from '../../core/store/request-checks.js';
+import { asStagedProgram } from '../../core/store/staged/staged-program.js';
 import type { Ask } from '../../service/ask.js';
-import { checkKey } from '../../store/request-checks.js';
-import { asStagedProgram } from '../../store/staged/staged-program.js';
 import { type CommandList, isTooMuch, pendingCommands } from '../scripts/program.js';
 import type { RedisClient } from '../server/redis-client.js';
 import { Pace } from './pacing.js';

@@ -2,7 +2,7 @@
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { RedisClient } from '../server/redis-client.js';
-import type { Command } from './command.js';
+import type { Command } from './definition/command.js';
 
 /** The limits of one step, each of which amounts to 20 to 30 ms of work. */
 const MAX_STEP_KEYS = 2_000;

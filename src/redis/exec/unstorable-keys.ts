@@ -3,11 +3,11 @@
  * deleted, watched and declared by a script, and only a command that would give it a value is refused.
  */
 import { DcacheError } from '../../base/errors.js';
+import { TransactionOverlay } from '../../core/store/overlay/transaction-overlay.js';
+import { isStorableKey } from '../../core/store/request-checks.js';
+import type { KeyRequest } from '../../core/store/requests.js';
 import type { KvAnswer } from '../../service/ask.js';
-import { TransactionOverlay } from '../../store/overlay/transaction-overlay.js';
-import { isStorableKey } from '../../store/request-checks.js';
-import type { KeyRequest } from '../../store/requests.js';
-import type { CommandFacts } from './command-facts.js';
+import type { CommandFacts } from './definition/command-facts.js';
 
 /** Commands that name no storable key can run anywhere, and run where this one is. */
 export const ANY_KEY = Buffer.from('-');

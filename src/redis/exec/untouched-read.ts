@@ -3,15 +3,15 @@
  * list of commands that begins with `NO_TOUCH`, so that no other request carries a flag for it.
  */
 import { fromLatin1 } from '../../base/bytes.js';
+import { isStorableKey } from '../../core/store/request-checks.js';
 import type { Ask } from '../../service/ask.js';
-import { isStorableKey } from '../../store/request-checks.js';
 import type { Reply } from '../resp/replies.js';
 import type { RedisClient } from '../server/redis-client.js';
 import { executeAtomically } from './atomic-program.js';
-import { type Command, NO_KEYS, toCommand } from './command.js';
 import { CommandCall } from './command-call.js';
 import { replyIn } from './command-reply.js';
-import { keysAmong } from './key-arguments.js';
+import { type Command, NO_KEYS, toCommand } from './definition/command.js';
+import { keysAmong } from './definition/key-arguments.js';
 
 /** Only nodes send this command. */
 export const NO_TOUCH: Command = toCommand('connection', {

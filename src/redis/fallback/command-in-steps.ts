@@ -5,13 +5,13 @@
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import type { Script } from '../../core/store/requests.js';
+import { asLongProgram } from '../../core/store/scripts.js';
 import type { Ask } from '../../service/ask.js';
-import type { Script } from '../../store/requests.js';
-import { asLongProgram } from '../../store/scripts.js';
-import { type Command, isTimeSliced, type RepeatedElements, usesScatterGather } from '../exec/command.js';
 import { replyIn } from '../exec/command-reply.js';
+import { type Command, isTimeSliced, type RepeatedElements, usesScatterGather } from '../exec/definition/command.js';
+import type { Handler } from '../exec/definition/handler.js';
 import { runDirect } from '../exec/direct-command.js';
-import type { Handler } from '../exec/handler.js';
 import { forEachKey } from '../exec/multi-key.js';
 import { exceeds } from '../exec/unit-size.js';
 import type { Protocol, Reply } from '../resp/replies.js';

@@ -1,8 +1,8 @@
 /** Retries what a full store has refused, by routes that need no memory for staging, so that consumers can free some. */
 import type { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import type { Script } from '../../core/store/requests.js';
 import type { Ask } from '../../service/ask.js';
-import type { Script } from '../../store/requests.js';
 import { TooLargeForOneStep } from '../exec/command-reply.js';
 import { isStoreFull, isTooLarge } from '../exec/program-request.js';
 import { NoMemoryToStage } from '../exec/staged-request.js';

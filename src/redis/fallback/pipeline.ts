@@ -1,10 +1,10 @@
 /** Runs the commands of a transaction as a pipeline, so that other clients may see and change the intermediate states. */
 import { LIMITS } from '../../base/limits.js';
 import { filterPaced } from '../../base/paced.js';
-import { mustBeBarrier, word } from '../exec/command.js';
+import { mustBeBarrier, word } from '../exec/definition/command.js';
+import { isEval, isOfConnection, usesKeys, writes } from '../exec/multi/queued-commands.js';
 import { forEachKey } from '../exec/multi-key.js';
 import { Pace } from '../exec/pacing.js';
-import { isEval, isOfConnection, usesKeys, writes } from '../exec/queued-commands.js';
 import { errorReply, releaseRedisReply, type Reply } from '../resp/replies.js';
 import type { QueuedCommand, RedisClient } from '../server/redis-client.js';
 import { countFallback } from './count-fallback.js';

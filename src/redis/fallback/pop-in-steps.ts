@@ -5,9 +5,9 @@
 import { assert } from '../../base/assert.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { databaseOf, keyIn } from '../../store/databases.js';
-import { arg, type Command, integer, word } from '../exec/command.js';
-import { keysAmong } from '../exec/key-arguments.js';
+import { databaseOf, keyIn } from '../../core/store/databases.js';
+import { arg, type Command, integer, word } from '../exec/definition/command.js';
+import { keysAmong } from '../exec/definition/key-arguments.js';
 import { Pace } from '../exec/pacing.js';
 import type { Reply } from '../resp/replies.js';
 import { textOf } from '../scripts/program.js';

@@ -9,11 +9,11 @@ import { assert } from '../../base/assert.js';
 import { bytesEqual, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { atomicLimit } from '../../core/store/atomic-limit.js';
+import { requestBytes } from '../../core/store/request-sizes.js';
+import type { Script } from '../../core/store/requests.js';
+import { asLongProgram, isLongScript } from '../../core/store/scripts.js';
 import type { Ask } from '../../service/ask.js';
-import { atomicLimit } from '../../store/atomic-limit.js';
-import { requestBytes } from '../../store/request-sizes.js';
-import type { Script } from '../../store/requests.js';
-import { asLongProgram, isLongScript } from '../../store/scripts.js';
 import { askProgram, requestFor } from '../exec/program-request.js';
 import {
   type CommandReplies,

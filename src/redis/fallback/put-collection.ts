@@ -4,11 +4,11 @@
  * nothing remains if this node dies. Until then it is visible to `SCAN`.
  */
 import { DcacheError } from '../../base/errors.js';
+import type { Collection } from '../../core/store/collection.js';
+import { type Field, fieldBytes } from '../../core/store/collections/fields.js';
+import { ALWAYS, type KeyRequest, type Lifetime, type SeenKey } from '../../core/store/requests.js';
 import type { Ask } from '../../service/ask.js';
 import { chunksOf } from '../../service/whole-collections.js';
-import type { Collection } from '../../store/collection.js';
-import { type Field, fieldBytes } from '../../store/hashes/fields.js';
-import { ALWAYS, type KeyRequest, type Lifetime, type SeenKey } from '../../store/requests.js';
 import { keyBeside } from '../exec/temporary-key.js';
 import { routingKeys } from '../exec/unstorable-keys.js';
 import { encodeCommands } from '../scripts/program.js';

@@ -1,9 +1,9 @@
 /** Records the versions of the keys that a command has read away from their owners, and checks that they are still current. */
 import { toLatin1 } from '../../base/bytes.js';
 import { LargeMap } from '../../base/large-map.js';
+import { isStorableKey } from '../../core/store/request-checks.js';
+import type { SeenKey } from '../../core/store/requests.js';
 import type { Ask } from '../../service/ask.js';
-import { isStorableKey } from '../../store/request-checks.js';
-import type { SeenKey } from '../../store/requests.js';
 import { forEachKey } from '../exec/multi-key.js';
 
 /** Stands for the version of a key that changed between two reads. No key has it. */

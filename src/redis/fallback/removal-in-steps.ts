@@ -3,10 +3,10 @@
  * they are not atomic.
  */
 import { toLatin1 } from '../../base/bytes.js';
+import { databaseOf } from '../../core/store/databases.js';
 import type { Ask } from '../../service/ask.js';
-import { databaseOf } from '../../store/databases.js';
-import { arg, type Command, type CommandGroup, type CommandRow, toCommand } from '../exec/command.js';
-import { keysAmong } from '../exec/key-arguments.js';
+import { arg, type Command, type CommandGroup, type CommandRow, toCommand } from '../exec/definition/command.js';
+import { keysAmong } from '../exec/definition/key-arguments.js';
 import { Pace } from '../exec/pacing.js';
 import type { Reply } from '../resp/replies.js';
 import { encodeProgram } from '../scripts/program.js';

@@ -15,12 +15,9 @@ import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
 import { mapPaced } from '../../base/paced.js';
-import type { Ask, KvAnswer } from '../../service/ask.js';
-import { readInPages } from '../../service/whole-collections.js';
-import type { Collection } from '../../store/collection.js';
-import { partOf } from '../../store/commands/get.js';
-import { SCAN_END } from '../../store/hashes/buckets.js';
-import { eachFieldIn, type Field } from '../../store/hashes/fields.js';
+import type { Collection } from '../../core/store/collection.js';
+import { SCAN_END } from '../../core/store/collections/buckets.js';
+import { eachFieldIn, type Field } from '../../core/store/collections/fields.js';
 import {
   type AnswerTo,
   type CollectionFields,
@@ -28,7 +25,8 @@ import {
   type OpenCollection,
   placeholderFor,
   type RequestOfType,
-} from '../../store/keyspace.js';
+} from '../../core/store/keyspace.js';
+import { partOf } from '../../core/store/operations/get.js';
 import {
   ALWAYS,
   type Condition,
@@ -37,10 +35,12 @@ import {
   type GetRequest,
   type KeyRequest,
   type SeenKey,
-} from '../../store/requests.js';
-import { MemoryFields } from '../../types/fields.js';
-import { CommandError } from '../exec/command.js';
-import { type Handler, isPaced, remoteContext } from '../exec/handler.js';
+} from '../../core/store/requests.js';
+import { MemoryFields } from '../../core/types/fields.js';
+import type { Ask, KvAnswer } from '../../service/ask.js';
+import { readInPages } from '../../service/whole-collections.js';
+import { CommandError } from '../exec/definition/command.js';
+import { type Handler, isPaced, remoteContext } from '../exec/definition/handler.js';
 import { forEachKey } from '../exec/multi-key.js';
 import { Pace } from '../exec/pacing.js';
 import { joined, writtenInPieces } from '../resp/large-replies.js';

@@ -7,7 +7,7 @@ import { toLatin1 } from '../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
-import { arg, type Command, CommandError, type RepeatedElements } from '../exec/command.js';
+import { arg, type Command, CommandError, type RepeatedElements } from '../exec/definition/command.js';
 import { Pace } from '../exec/pacing.js';
 import { isWritten, type Reply } from '../resp/replies.js';
 

@@ -4,12 +4,12 @@
  */
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import type { Collection } from '../../core/store/collection.js';
+import { eachFieldIn, type Field } from '../../core/store/collections/fields.js';
+import { ALWAYS, type Condition, type SeenKey } from '../../core/store/requests.js';
 import type { Ask, KvAnswer } from '../../service/ask.js';
 import { readInPages, TEMPORARY_MARK } from '../../service/whole-collections.js';
-import type { Collection } from '../../store/collection.js';
-import { eachFieldIn, type Field } from '../../store/hashes/fields.js';
-import { ALWAYS, type Condition, type SeenKey } from '../../store/requests.js';
-import { CommandError, lifetimeUntil } from '../exec/command.js';
+import { CommandError, lifetimeUntil } from '../exec/definition/command.js';
 import { Pace } from '../exec/pacing.js';
 import { joined } from '../resp/large-replies.js';
 import { putCollection } from './put-collection.js';

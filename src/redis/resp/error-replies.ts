@@ -5,7 +5,7 @@
  *   outcome unknown                ERR, after which no client silently retries a write
  */
 import { asDcacheError } from '../../base/errors.js';
-import { CommandError, WRONG_TYPE } from '../exec/command.js';
+import { CommandError, WRONG_TYPE } from '../exec/definition/command.js';
 import { errorReply, type Reply } from './replies.js';
 
 /** @param isWrite Whether the command may have changed something. */

@@ -3,8 +3,8 @@
  * each of a million strings would take ten times as long and block other clients.
  */
 import { finished, forEachPaced, ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
-import { FieldCursor } from '../../store/hashes/fields.js';
-import type { PinnedValue } from '../../store/requests.js';
+import { FieldCursor } from '../../core/store/collections/fields.js';
+import type { PinnedValue } from '../../core/store/requests.js';
 import {
   isList,
   MAX_FRAMING_BYTES,

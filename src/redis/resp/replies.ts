@@ -6,7 +6,7 @@ import type { Socket } from 'node:net';
 import { assertNever } from '../../base/assert.js';
 import type { Paced } from '../../base/paced.js';
 import type { PackedStrings, Span } from '../../base/packed-strings.js';
-import type { PinnedValue } from '../../store/requests.js';
+import type { PinnedValue } from '../../core/store/requests.js';
 import { doubleText } from './doubles.js';
 
 export type Protocol = 2 | 3;

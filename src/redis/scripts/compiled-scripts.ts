@@ -1,11 +1,11 @@
 /** Caches the most recently used scripts in compiled form. A batch names them by their SHA-1 digest. */
 import { createHash } from 'node:crypto';
+import type { Features } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import { finished, type Paced } from '../../base/paced.js';
-import type { Features } from '../../compat/features.js';
-import type { Interpreter } from '../../lua/interpreter.js';
-import type { LuaFunction } from '../../lua/values.js';
-import { CommandError } from '../exec/command.js';
+import { CommandError } from '../exec/definition/command.js';
+import type { Interpreter } from '../lua/interpreter.js';
+import type { LuaFunction } from '../lua/values.js';
 import { shebangFlags } from './shebang.js';
 
 /** The limit on their total source size. Compiled, they take up to a few hundred times as much memory. */

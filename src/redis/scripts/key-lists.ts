@@ -4,15 +4,15 @@
  * it requested. The sending node builds those lists and sends the script again with them.
  */
 import { fromLatin1, toHex } from '../../base/bytes.js';
+import type { Features } from '../../base/features.js';
+import { literalPrefix, matchesGlob } from '../../base/glob.js';
 import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
 import { forEachPaced, type Paced } from '../../base/paced.js';
-import { mayUseKey } from '../../cluster/users/users.js';
-import type { Features } from '../../compat/features.js';
-import { databaseOf, nameOf } from '../../store/databases.js';
-import type { TransactionOverlay } from '../../store/overlay/transaction-overlay.js';
-import { CommandError } from '../exec/command.js';
-import { literalPrefix, matchesGlob } from '../../base/glob.js';
+import { mayUseKey } from '../../core/cluster/users/users.js';
+import { databaseOf, nameOf } from '../../core/store/databases.js';
+import type { TransactionOverlay } from '../../core/store/overlay/transaction-overlay.js';
+import { CommandError } from '../exec/definition/command.js';
 import { type KeyList, type ScriptScope, textOf } from './program.js';
 
 export type WantedList = Omit<KeyList, 'names'>;

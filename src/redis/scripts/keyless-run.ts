@@ -3,9 +3,9 @@
  * script is restarted.
  */
 import { LIMITS } from '../../base/limits.js';
-import type { ReadKey, RemoteKeys } from '../../store/overlay/overlay-key.js';
-import type { Script } from '../../store/requests.js';
-import { type BuiltKeys, KeyNeeded, type ScriptAnswer, type ScriptEngine } from '../../store/scripts.js';
+import type { ReadKey, RemoteKeys } from '../../core/store/overlay/overlay-key.js';
+import type { Script } from '../../core/store/requests.js';
+import { type BuiltKeys, KeyNeeded, type ScriptAnswer, type ScriptEngine } from '../../core/store/scripts.js';
 import { inSharedSlices } from '../exec/pacing.js';
 import { isTooMuch } from './program.js';
 

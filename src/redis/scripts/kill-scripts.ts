@@ -1,6 +1,6 @@
 /** Implements SCRIPT KILL and FUNCTION KILL. A running script has written nothing yet, so none is unkillable. */
-import type { ScriptKind } from '../../store/scripts.js';
-import { CommandError } from '../exec/command.js';
+import type { ScriptKind } from '../../core/store/scripts.js';
+import { CommandError } from '../exec/definition/command.js';
 import { OK, type Reply } from '../resp/replies.js';
 import type { RedisClient } from '../server/redis-client.js';
 

@@ -1,8 +1,8 @@
 /** Encodes the result of a script in both protocol versions, by Redis's rules. */
 import { LIMITS } from '../../base/limits.js';
-import { integerOf } from '../../lua/format.js';
-import { general } from '../../lua/number-text.js';
-import { LuaTable, type Value } from '../../lua/values.js';
+import { integerOf } from '../lua/format.js';
+import { general } from '../lua/number-text.js';
+import { LuaTable, type Value } from '../lua/values.js';
 import type { Protocol } from '../resp/replies.js';
 
 /** Signals that a script's result exceeds the size limit. */

@@ -1,13 +1,13 @@
 /** Holds a Lua state with the `redis` library and its compiled scripts. One script uses it at a time. */
 import { randomInt } from 'node:crypto';
-import { library } from '../../lua/arguments.js';
-import { Interpreter } from '../../lua/interpreter.js';
-import type { Bounds } from '../../lua/machine.js';
-import { CompileError } from '../../lua/syntax.js';
-import { LuaError, LuaTable, type Values } from '../../lua/values.js';
-import { CommandError } from '../exec/command.js';
-import { registerFunctions } from '../functions/registration.js';
+import { CommandError } from '../exec/definition/command.js';
+import { library } from '../lua/arguments.js';
+import { Interpreter } from '../lua/interpreter.js';
+import type { Bounds } from '../lua/machine.js';
+import { CompileError } from '../lua/syntax.js';
+import { LuaError, LuaTable, type Values } from '../lua/values.js';
 import { type Compiled, CompiledScripts, digestOf } from './compiled-scripts.js';
+import { registerFunctions } from './functions/registration.js';
 import { errorText } from './lua-replies.js';
 import { REDIS_CONSTANTS, redisLibrary, type ScriptHost } from './redis-library.js';
 import { LIBRARY_SHEBANG } from './shebang.js';

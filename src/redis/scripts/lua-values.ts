@@ -1,6 +1,6 @@
 /** Converts the replies of commands to Lua values in both protocol versions, by Redis's rules. */
 import { chained, ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
-import { LuaTable, type Value } from '../../lua/values.js';
+import { LuaTable, type Value } from '../lua/values.js';
 import { doubleText } from '../resp/doubles.js';
 import { isList, type Protocol, type Reply } from '../resp/replies.js';
 import { textOf } from './program.js';

@@ -3,7 +3,7 @@
  * those by which Redis lets a command pass `maxmemory`: the command lacks the `denyoom` flag, or it belongs to a script whose first write
  * lacks it, or to a script that declares `allow-oom`.
  */
-import { type Command, word } from '../exec/command.js';
+import { type Command, word } from '../exec/definition/command.js';
 
 /** Called for each write command of one script or list of commands. */
 export type OnWrite = (command: Command, words: readonly Buffer[]) => void;

@@ -1,8 +1,8 @@
 /** Holds a node's scripting state, shared by all its Redis clients. */
-import type { ScriptKind } from '../../store/scripts.js';
-import type { KeyWatch } from '../../store/watch/key-watch.js';
+import type { ScriptKind } from '../../core/store/scripts.js';
+import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import { COMMANDS } from '../commands/command-table.js';
-import { SWAP_KEYS } from '../commands/swap-databases.js';
+import { SWAP_KEYS } from '../commands/keys/swap-databases.js';
 import { NO_TOUCH } from '../exec/untouched-read.js';
 import { PlainScripts } from './plain-scripts.js';
 import type { ScriptLog } from './redis-library.js';

@@ -3,7 +3,7 @@
  * `redis.call('GET', KEYS[1])`. The connection's commands for other keys may overtake such a script. Any other script
  * may build key names, and so stays ordered with all commands.
  */
-import type { Command } from '../exec/command.js';
+import type { Command } from '../exec/definition/command.js';
 import { textOf } from './program.js';
 
 /**

@@ -3,17 +3,17 @@
  * key lists. The routes add their limits (script-runner.ts, staged-run.ts).
  */
 import { MalformedBytes } from '../../base/byte-reader.js';
+import type { Features } from '../../base/features.js';
 import { errorFields } from '../../base/log.js';
 import type { Paced } from '../../base/paced.js';
-import type { Features } from '../../compat/features.js';
-import { nameOf } from '../../store/databases.js';
-import type { TransactionOverlay } from '../../store/overlay/transaction-overlay.js';
-import type { KeyEvent } from '../../store/requests.js';
-import { type BuiltKeys, KeyNeeded, type ScriptAnswer } from '../../store/scripts.js';
-import type { KeyWatch } from '../../store/watch/key-watch.js';
-import { KeyReserved, mustWait } from '../../store/watch/reservations.js';
-import { type Command, CommandError } from '../exec/command.js';
+import { nameOf } from '../../core/store/databases.js';
+import type { TransactionOverlay } from '../../core/store/overlay/transaction-overlay.js';
+import type { KeyEvent } from '../../core/store/requests.js';
+import { type BuiltKeys, KeyNeeded, type ScriptAnswer } from '../../core/store/scripts.js';
+import type { KeyWatch } from '../../core/store/watch/key-watch.js';
+import { KeyReserved, mustWait } from '../../core/store/watch/reservations.js';
 import type { DeclaredKeys } from '../exec/declared-keys.js';
+import { type Command, CommandError } from '../exec/definition/command.js';
 import { DeliveryQuota } from '../exec/delivery-quota.js';
 import type { ExecutorDeps, Meter } from '../exec/executor.js';
 import { KeyLists } from './key-lists.js';

@@ -3,14 +3,13 @@
  * requests that apply the program's effects; nothing is changed here. A script that raises an error keeps its earlier
  * effects, and one that is stopped has none.
  */
+import { type Features, featuresOf } from '../../base/features.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Paced } from '../../base/paced.js';
-import { FIRST_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
-import { type Features, featuresOf } from '../../compat/features.js';
-import type { Bounds } from '../../lua/machine.js';
-import type { RemoteKeys } from '../../store/overlay/overlay-key.js';
-import { type ReadKey, TransactionOverlay } from '../../store/overlay/transaction-overlay.js';
-import type { KeyRequest, Script, SeenKey } from '../../store/requests.js';
+import { FIRST_CLUSTER_VERSION } from '../../core/cluster/cluster-version.js';
+import type { RemoteKeys } from '../../core/store/overlay/overlay-key.js';
+import { type ReadKey, TransactionOverlay } from '../../core/store/overlay/transaction-overlay.js';
+import type { KeyRequest, Script, SeenKey } from '../../core/store/requests.js';
 import type {
   BuiltKeys,
   LoneResult,
@@ -20,16 +19,17 @@ import type {
   ScriptEngine,
   ScriptKind,
   StagedProgram,
-} from '../../store/scripts.js';
-import type { KeyWatch } from '../../store/watch/key-watch.js';
+} from '../../core/store/scripts.js';
+import type { KeyWatch } from '../../core/store/watch/key-watch.js';
 import { BranchCache } from '../exec/branch-cache.js';
-import type { Command } from '../exec/command.js';
+import type { Command } from '../exec/definition/command.js';
 import { executeLone } from '../exec/lone-command.js';
+import type { Bounds } from '../lua/machine.js';
 import { checkSourceSize, MAX_COMPILED_BYTES, maxSourceBytes } from './compiled-scripts.js';
 import { faultText, LuaRuntime } from './lua-runtime.js';
 import { OneStepRun } from './one-step-run.js';
-import { type EngineDeps, ProgramRun } from './program-run.js';
 import { textOf } from './program.js';
+import { type EngineDeps, ProgramRun } from './program-run.js';
 import type { ScriptLog } from './redis-library.js';
 import { STAGED_LIMITS, type StagedLimits } from './staged-budget.js';
 import { StagedRunner } from './staged-run.js';

@@ -1,6 +1,6 @@
 /** Enforces the limits of one run of a staged program, and measures the work between its pauses. */
 import { LIMITS } from '../../base/limits.js';
-import type { TransactionOverlay } from '../../store/overlay/transaction-overlay.js';
+import type { TransactionOverlay } from '../../core/store/overlay/transaction-overlay.js';
 import type { Meter } from '../exec/executor.js';
 import { MemoryGuard, type MemoryProbe, PROCESS_MEMORY } from './memory-guard.js';
 import { stepsOfWork } from './redis-library.js';

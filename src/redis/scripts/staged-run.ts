@@ -5,22 +5,21 @@
 import { MalformedBytes } from '../../base/byte-reader.js';
 import { LIMITS } from '../../base/limits.js';
 import { forEachPaced, mapPaced, type Paced } from '../../base/paced.js';
-import { type Bounds, Stopped } from '../../lua/machine.js';
-import type { RemoteKeys } from '../../store/overlay/overlay-key.js';
-import { type ReadKey, TransactionOverlay } from '../../store/overlay/transaction-overlay.js';
-import type { Script } from '../../store/requests.js';
-import type { BuiltKeys, ScriptAnswer, ScriptKind, StagedResult } from '../../store/scripts.js';
+import type { RemoteKeys } from '../../core/store/overlay/overlay-key.js';
+import { type ReadKey, TransactionOverlay } from '../../core/store/overlay/transaction-overlay.js';
+import type { Script } from '../../core/store/requests.js';
+import type { BuiltKeys, ScriptAnswer, ScriptKind, StagedResult } from '../../core/store/scripts.js';
 import { isReservedForWaiters, isUnchanged } from '../exec/command-list.js';
 import { DeclaredKeys } from '../exec/declared-keys.js';
 import { DeliveryQuota } from '../exec/delivery-quota.js';
 import { StagedExecutor } from '../exec/staged-executor.js';
+import { type Bounds, Stopped } from '../lua/machine.js';
 import { PacedOutput } from '../resp/paced-output.js';
 import type { Reply } from '../resp/replies.js';
 import { checkSourceSize } from './compiled-scripts.js';
 import { errorText, LuaReplyEncoder } from './lua-replies.js';
 import { LuaRuntime } from './lua-runtime.js';
 import { textsOf } from './lua-values.js';
-import { type Access, type EngineDeps, keyText, ProgramRun, stopped, TOO_MUCH, withUnstorable } from './program-run.js';
 import {
   decodeProgramPaced,
   type EncodedList,
@@ -32,6 +31,7 @@ import {
   splitDeliveryLimit,
   textOf,
 } from './program.js';
+import { type Access, type EngineDeps, keyText, ProgramRun, stopped, TOO_MUCH, withUnstorable } from './program-run.js';
 import { type PublishedMessage, writeMessages } from './published.js';
 import type { ScriptHost } from './redis-library.js';
 import { LIBRARY_SHEBANG } from './shebang.js';

@@ -8,17 +8,22 @@ import { EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
-import { Stopped } from '../../lua/machine.js';
+import { atomicLimitOf, writesLargeElements } from '../../core/store/atomic-limit.js';
+import { transactionRefusal, withoutLastDeletes } from '../../core/store/operations/transaction.js';
+import { requestBytes } from '../../core/store/request-sizes.js';
+import type { Script } from '../../core/store/requests.js';
+import type { LongScript, ScriptAnswer, ScriptedTransaction } from '../../core/store/scripts.js';
+import { ONE_PAGE_BYTES } from '../../core/types/counted-btree.js';
 import { answerOf, isOutdated, scriptReply, tooLarge } from '../exec/command-list.js';
-import { type Command, isTimeSliced, usesScatterGather } from '../exec/command.js';
+import { type Command, isTimeSliced, usesScatterGather } from '../exec/definition/command.js';
 import { DeliveryTooLarge } from '../exec/delivery-quota.js';
 import type { Executor, Meter } from '../exec/executor.js';
+import { Stopped } from '../lua/machine.js';
 import { writtenInPieces } from '../resp/large-replies.js';
 import { isLarge, type Reply, replyBytes, writtenReply } from '../resp/replies.js';
 import { checkSourceSize } from './compiled-scripts.js';
 import { AnswerTooLong, luaReply } from './lua-replies.js';
 import { OneStepRun } from './one-step-run.js';
-import { stopped, TOO_MUCH } from './program-run.js';
 import {
   type CommandList,
   decodeProgram,
@@ -28,14 +33,9 @@ import {
   type Program,
   textOf,
 } from './program.js';
+import { stopped, TOO_MUCH } from './program-run.js';
 import { type PublishedMessage, withMessages } from './published.js';
 import { type ScriptHost, stepsOfWork } from './redis-library.js';
-import { atomicLimitOf, writesLargeElements } from '../../store/atomic-limit.js';
-import { transactionRefusal, withoutLastDeletes } from '../../store/commands/transaction.js';
-import { requestBytes } from '../../store/request-sizes.js';
-import type { Script } from '../../store/requests.js';
-import type { LongScript, ScriptAnswer, ScriptedTransaction } from '../../store/scripts.js';
-import { ONE_PAGE_BYTES } from '../../types/counted-btree.js';
 
 /** The overhead charged for a field in a transaction, in addition to its bytes. */
 const FIELD_BYTES = 96;

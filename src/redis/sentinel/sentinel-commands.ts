@@ -1,13 +1,13 @@
 /** The command table of the Sentinel port: `SENTINEL`, its own `INFO` and `ROLE`, and the connection commands of the data port. */
-import type { Master } from '../../cluster/discovery/discovery-view.js';
+import type { Master } from '../../core/cluster/discovery/discovery-view.js';
 import { COMMANDS } from '../commands/command-table.js';
-import { helpOf } from '../exec/command-rows.js';
-import { arg, type Command, CommandError, NO_KEYS, word } from '../exec/command.js';
-import { HUNG_UP, type RedisClient } from '../server/redis-client.js';
+import { introspectionCommands, PROCESS_SECTIONS } from '../commands/server/server-commands.js';
+import { arg, type Command, CommandError, NO_KEYS, word } from '../exec/definition/command.js';
+import { helpOf } from '../exec/definition/command-rows.js';
 import { OK, type Reply } from '../resp/replies.js';
-import { introspectionCommands, PROCESS_SECTIONS } from '../commands/server-commands.js';
-import { describeMaster, describePeer, sentinelInfo } from './sentinel-replies.js';
+import { HUNG_UP, type RedisClient } from '../server/redis-client.js';
 import { hostAndPort, type Sentinel } from './sentinel.js';
+import { describeMaster, describePeer, sentinelInfo } from './sentinel-replies.js';
 
 /** How long a query waits for a master, for example during an election, before the client is sent to the next Sentinel. */
 const RESOLVE_TIMEOUT_MS = 1_000;

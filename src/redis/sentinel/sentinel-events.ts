@@ -2,7 +2,7 @@
  * Implements the Pub/Sub channels of a Sentinel port. A subscriber receives only the events that happened after it
  * first subscribed.
  */
-import { Channels, Message, type Subject, type Subscriber } from '../../links/pubsub/channels.js';
+import { Channels, Message, type Subject, type Subscriber } from '../../net/protocols/pubsub/channels.js';
 
 /** The delay is long enough for a client to receive the reply to a waiting query and to connect to the new master. */
 export const SWITCH_DELAY_MS = 250;

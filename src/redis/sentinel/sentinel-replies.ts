@@ -2,8 +2,8 @@
  * Describes masters and Sentinels with the fields of Redis, in its order: Predis reads them by position. Every value is a string. The
  * fields about Redis' own ping protocol have no equivalent, and are 0.
  */
-import type { DirectoryNode } from '../../cluster/discovery/directory.js';
-import type { Master } from '../../cluster/discovery/discovery-view.js';
+import type { DirectoryNode } from '../../core/cluster/discovery/directory.js';
+import type { Master } from '../../core/cluster/discovery/discovery-view.js';
 import type { Reply } from '../resp/replies.js';
 import { FAILOVER_TIMEOUT_MS, hostAndPort, type Sentinel } from './sentinel.js';
 

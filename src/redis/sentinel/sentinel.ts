@@ -3,10 +3,10 @@
  * change.
  */
 import { parseAddress } from '../../base/address.js';
-import { planFailover } from '../../cluster/discovery/assign-names.js';
-import type { DirectoryNode, FailoverRequest } from '../../cluster/discovery/directory.js';
-import { type DiscoveryView, type Master, NO_DISCOVERY } from '../../cluster/discovery/discovery-view.js';
-import type { Subject, Subscriber } from '../../links/pubsub/channels.js';
+import { planFailover } from '../../core/cluster/discovery/assign-names.js';
+import type { DirectoryNode, FailoverRequest } from '../../core/cluster/discovery/directory.js';
+import { type DiscoveryView, type Master, NO_DISCOVERY } from '../../core/cluster/discovery/discovery-view.js';
+import type { Subject, Subscriber } from '../../net/protocols/pubsub/channels.js';
 import type { AuthContext } from '../../service/access.js';
 import type { Broker } from '../server/subscriptions.js';
 import { SentinelEvents } from './sentinel-events.js';

@@ -1,6 +1,6 @@
 /** Keeps the statistics of one Redis port, for INFO, LATENCY and the metrics. */
 import type { Counter, Metrics } from '../../base/metrics.js';
-import { bucketOf, LATENCY_BUCKETS, percentile } from '../../reports/activity/activity.js';
+import { bucketOf, LATENCY_BUCKETS, percentile } from '../../service/reports/activity/activity.js';
 import type { Monitor } from './monitors.js';
 
 const MAX_ERRORS = 128;

@@ -1,7 +1,7 @@
 /** Redirects a Redis Cluster client whose request belongs to another node. */
-import { slotOf } from '../../cluster/slots.js';
-import type { Command } from '../exec/command.js';
-import { keysAmong } from '../exec/key-arguments.js';
+import { slotOf } from '../../core/cluster/slots.js';
+import type { Command } from '../exec/definition/command.js';
+import { keysAmong } from '../exec/definition/key-arguments.js';
 import { ownerOf, type SlotOwners } from './slot-owners.js';
 
 /**

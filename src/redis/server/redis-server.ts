@@ -5,19 +5,19 @@ import { assert } from '../../base/assert.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
-import { listenOn } from '../../net/listen.js';
-import type { Connected } from '../../reports/activity/connected-clients.js';
-import { AcceptedSockets } from '../../net/accepted-sockets.js';
-import { OPEN_PORT, type PortGuard } from '../../security/port-guard.js';
+import { eventLoopScheduler } from '../../base/scheduling/scheduler.js';
+import { AcceptedSockets } from '../../net/link/accepted-sockets.js';
+import { listenOn } from '../../net/link/listen.js';
+import { OPEN_PORT, type PortGuard } from '../../net/security/port-guard.js';
 import { AuthContext, type Identity } from '../../service/access.js';
-import type { Command } from '../exec/command.js';
+import type { Connected } from '../../service/reports/activity/connected-clients.js';
 import { COMMANDS } from '../commands/command-table.js';
-import { CommandStats } from './command-stats.js';
-import { RedisClient, type RedisNode } from './redis-client.js';
-import { eventLoopScheduler } from '../../actors/runtime/scheduler.js';
-import { RedisConnection, type SharedByConnections } from './redis-connection.js';
+import type { Command } from '../exec/definition/command.js';
 import { ReplyBuffer } from '../resp/replies.js';
+import { CommandStats } from './command-stats.js';
 import { closeIdleConnections } from './idle-timeout.js';
+import { RedisClient, type RedisNode } from './redis-client.js';
+import { RedisConnection, type SharedByConnections } from './redis-connection.js';
 
 /** The longest time that a reply waits for the others of its batch. */
 const LONGEST_WAIT_MS = 10;

@@ -1,5 +1,5 @@
 /** Describes slot ownership as reported to Redis Cluster clients: each partition's slots belong to its primary. */
-import { partitionOfSlot, slotRange } from '../../cluster/slots.js';
+import { partitionOfSlot, slotRange } from '../../core/cluster/slots.js';
 
 export interface SlotOwner {
   /** The node's id, as 40 hexadecimal digits. */

@@ -1,7 +1,7 @@
 /** Tracks one connection's subscriptions and delivers its messages. */
 import { toLatin1 } from '../../base/bytes.js';
+import type { Message, Subject, Subscriber } from '../../net/protocols/pubsub/channels.js';
 import type { AuthContext } from '../../service/access.js';
-import type { Message, Subject, Subscriber } from '../../links/pubsub/channels.js';
 import { type Protocol, type Reply, writtenReply } from '../resp/replies.js';
 
 /** Redis's message names for each kind of subscription. */

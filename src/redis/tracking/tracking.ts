@@ -7,11 +7,11 @@
  */
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
-import { mayUseKey } from '../../cluster/users/users.js';
+import { mayUseKey } from '../../core/cluster/users/users.js';
+import { nameOf } from '../../core/store/databases.js';
 import type { Tracker } from '../../service/tracking/tracked-keys.js';
-import { nameOf } from '../../store/databases.js';
-import type { Command } from '../exec/command.js';
-import { keysAmong } from '../exec/key-arguments.js';
+import type { Command } from '../exec/definition/command.js';
+import { keysAmong } from '../exec/definition/key-arguments.js';
 import { isError, type Reply, writtenReply } from '../resp/replies.js';
 import type { RedisClient } from '../server/redis-client.js';
 

@@ -3,11 +3,10 @@
  * (docs/internals/replication.md, I30). A key is read synchronously or not at all, so that the reply, its promise and
  * later invalidations leave in the order in which they were decided.
  */
-import type { Holdable, Holder, NearHolds } from '../../actors/ecc/partition/near-holds.js';
-import type { Scheduler } from '../../actors/runtime/scheduler.js';
 import { assertNever } from '../../base/assert.js';
 import type { Counter, Metrics } from '../../base/metrics.js';
-import { ALL_KEYS, Invalidation, type InvalidatedKeys } from '../../store/watch/invalidations.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { ALL_KEYS, Invalidation, type InvalidatedKeys } from '../../core/store/watch/invalidations.js';
 import {
   type Found,
   type HeldKey,
@@ -17,6 +16,7 @@ import {
   type ToHolder,
   type ToNode,
 } from './messages.js';
+import type { Holdable, Holder, NearHolds } from './near-holds.js';
 
 export interface NearSessionDeps {
   /** Reads a key on the fast path. Returns undefined if that is not possible, or the client may not read the key. */

@@ -4,11 +4,11 @@
  * has notified its clients, as they wait for near caches (docs/internals/replication.md, I30). These clients have no
  * lease, however, so the wait for a hung node simply times out.
  */
-import type { Scheduler } from '../../actors/runtime/scheduler.js';
 import { copyBytes, toLatin1 } from '../../base/bytes.js';
-import { nameOf } from '../../store/databases.js';
-import type { KeyWatch, KeyWatcher } from '../../store/watch/key-watch.js';
-import { Invalidation } from '../../store/watch/invalidations.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { nameOf } from '../../core/store/databases.js';
+import { Invalidation } from '../../core/store/watch/invalidations.js';
+import type { KeyWatch, KeyWatcher } from '../../core/store/watch/key-watch.js';
 
 export interface InterestChange {
   /** The kind of change. `prefixes` replaces the earlier prefixes, which apply to names in any database. */

@@ -7,10 +7,10 @@
  * client is told to drop the key. Whenever an invalidation may have been missed, because a link broke or primaries
  * changed, all clients drop everything.
  */
-import type { Scheduler } from '../../actors/runtime/scheduler.js';
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
-import { nameOf } from '../../store/databases.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import { nameOf } from '../../core/store/databases.js';
 import { leaderOfKey, type Topology, type TopologyUpdates } from '../topology.js';
 import type { InterestChange } from './interest.js';
 

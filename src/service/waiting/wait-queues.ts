@@ -8,9 +8,9 @@
  *
  * Until its clients have popped, a queue reserves the key, and holds the replies to pushes (I56).
  */
-import type { Scheduler } from '../../actors/runtime/scheduler.js';
 import { copyBytes, toLatin1 } from '../../base/bytes.js';
-import type { KeyState, KeyWatch, KeyWatcher } from '../../store/watch/key-watch.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
+import type { KeyState, KeyWatch, KeyWatcher } from '../../core/store/watch/key-watch.js';
 
 /** A position in a wait queue, as the client's node requests it. */
 export interface Ticket {

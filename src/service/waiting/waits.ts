@@ -3,8 +3,8 @@
  * (wait-queues.ts), and tries to pop when it is woken. If the primary changes or the link breaks, it rejoins the queue
  * with its original start time. There is no polling.
  */
-import type { Scheduler } from '../../actors/runtime/scheduler.js';
 import { bytesEqual } from '../../base/bytes.js';
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
 import { leaderOfKey, type Topology, type TopologyUpdates } from '../topology.js';
 import { PUSHER, type Ticket, type WaitQueueOwner } from './wait-queues.js';
 

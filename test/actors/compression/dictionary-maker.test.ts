@@ -5,11 +5,11 @@ import {
   applyDictionaryCommand,
   NO_DICTIONARIES,
   type DictionaryCommand,
-} from '../../../src/cluster/dictionaries/dictionaries.js';
-import type { Trial, TrialJob } from '../../../src/compression/dictionary-trial.js';
-import { SegmentStore } from '../../../src/store/segments/segment-store.js';
+} from '../../../src/core/cluster/dictionaries/dictionaries.js';
+import type { Trial, TrialJob } from '../../../src/core/compression/dictionary-trial.js';
+import { SegmentStore } from '../../../src/core/store/segments/segment-store.js';
+import { bytes, smallStore } from '../../core/store/store-fixture.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
-import { bytes, smallStore } from '../../store/store-fixture.js';
 
 const TIMINGS = {
   checkIntervalMs: 10,

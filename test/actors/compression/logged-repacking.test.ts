@@ -11,11 +11,11 @@ import {
   NO_DICTIONARIES,
   type Dictionaries,
   type DictionaryCommand,
-} from '../../../src/cluster/dictionaries/dictionaries.js';
-import { ValuePacker } from '../../../src/compression/value-packer.js';
-import { ALWAYS, FOREVER } from '../../../src/store/requests.js';
-import { Repacking } from '../../../src/store/segments/repacking.js';
-import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
+} from '../../../src/core/cluster/dictionaries/dictionaries.js';
+import { ValuePacker } from '../../../src/core/compression/value-packer.js';
+import { ALWAYS, FOREVER } from '../../../src/core/store/requests.js';
+import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
+import { Repacking } from '../../../src/core/store/segments/repacking.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const VALUE = bytes('{"cookie":{"originalMaxAge":86400000,"httpOnly":true,"path":"/","sameSite":"lax"}}');

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { PackedWrites } from '../../../src/actors/compression/packed-writes.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
-import { ValuePacker } from '../../../src/compression/value-packer.js';
-import { ALWAYS, FOREVER, type KeyWrite } from '../../../src/store/requests.js';
+import { ValuePacker } from '../../../src/core/compression/value-packer.js';
+import { ALWAYS, FOREVER, type KeyWrite } from '../../../src/core/store/requests.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const VALUE = bytes('{"cookie":{"originalMaxAge":86400000,"httpOnly":true,"path":"/","sameSite":"lax"}}');

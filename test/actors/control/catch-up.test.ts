@@ -1,8 +1,8 @@
 import { beforeEach, expect, test } from 'vitest';
 import { CatchUp } from '../../../src/actors/control/catch-up.js';
-import type { VersionOutlook } from '../../../src/cluster/cluster-version.js';
-import { NO_USERS, type Users } from '../../../src/cluster/users/users.js';
-import { user } from '../../cluster/some-users.js';
+import type { VersionOutlook } from '../../../src/core/cluster/cluster-version.js';
+import { NO_USERS, type Users } from '../../../src/core/cluster/users/users.js';
+import { user } from '../../core/cluster/some-users.js';
 
 const INCARNATION = 77;
 const ANN: Users = [user('ann')];

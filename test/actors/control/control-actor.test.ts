@@ -5,11 +5,11 @@ import type { PeerTransport } from '../../../src/actors/control/ports.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { ClusterId, NodeId, RaftId } from '../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
-import { PEER_PROTOCOL, type NodeIdentity } from '../../../src/cluster/membership/node-identity.js';
-import type { PeerMessage } from '../../../src/raft/messages.js';
-import { EMPTY_CONF_STATE, type LogGap } from '../../../src/raft/types.js';
-import { MemoryRaftLog } from '../../raft/memory-raft-log.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
+import { PEER_PROTOCOL, type NodeIdentity } from '../../../src/core/cluster/membership/node-identity.js';
+import type { PeerMessage } from '../../../src/core/raft/messages.js';
+import { EMPTY_CONF_STATE, type LogGap } from '../../../src/core/raft/types.js';
+import { MemoryRaftLog } from '../../core/raft/memory-raft-log.js';
 import { MemorySnapshotFiles } from '../../support/memory-snapshot-files.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 

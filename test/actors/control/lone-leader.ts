@@ -3,17 +3,17 @@
  * voter, so it is the leader.
  */
 import { MemberTable } from '../../../src/actors/control/membership/member-table.js';
-import { RaftStateMachine } from '../../../src/actors/raft-state-machine.js';
 import { Membership } from '../../../src/actors/control/membership/membership.js';
+import { RaftStateMachine } from '../../../src/actors/raft-state-machine.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import { Prng } from '../../../src/base/prng.js';
-import { encodeMemberCommand } from '../../../src/cluster/membership/member-codec.js';
-import type { Member } from '../../../src/cluster/membership/members.js';
-import type { PeerMessage } from '../../../src/raft/messages.js';
-import type { ReadState, SoftState } from '../../../src/raft/ready.js';
-import { EMPTY_CONF_STATE, type ConfState, type Entry } from '../../../src/raft/types.js';
-import { CLUSTER, member } from '../../cluster/some-members.js';
-import { MemoryRaftLog } from '../../raft/memory-raft-log.js';
+import { encodeMemberCommand } from '../../../src/core/cluster/membership/member-codec.js';
+import type { Member } from '../../../src/core/cluster/membership/members.js';
+import type { PeerMessage } from '../../../src/core/raft/messages.js';
+import type { ReadState, SoftState } from '../../../src/core/raft/ready.js';
+import { EMPTY_CONF_STATE, type ConfState, type Entry } from '../../../src/core/raft/types.js';
+import { CLUSTER, member } from '../../core/cluster/some-members.js';
+import { MemoryRaftLog } from '../../core/raft/memory-raft-log.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 export const RAFT_CONFIG = {

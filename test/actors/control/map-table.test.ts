@@ -2,16 +2,16 @@ import { beforeEach, expect, test } from 'vitest';
 import { MapTable } from '../../../src/actors/control/cluster-state.js';
 import { encodeDescription } from '../../../src/actors/control/snapshots/snapshot-description.js';
 import { snapshotName } from '../../../src/actors/data/snapshot-files.js';
-import { EMPTY_MAP } from '../../../src/cluster/map/cluster-map.js';
-import { defaultGroups } from '../../../src/cluster/default-layout.js';
-import { NO_DICTIONARIES } from '../../../src/cluster/dictionaries/dictionaries.js';
-import { encodeMapCommand } from '../../../src/cluster/map/map-codec.js';
-import { encodeMemberCommand } from '../../../src/cluster/membership/member-codec.js';
-import { NO_MEMBERS } from '../../../src/cluster/membership/members.js';
-import { NO_USERS } from '../../../src/cluster/users/users.js';
-import { EMPTY_CONF_STATE, type Entry, type Snapshot } from '../../../src/raft/types.js';
-import { member } from '../../cluster/some-members.js';
-import { incarnations, newMap, nodes } from '../../cluster/some-maps.js';
+import { defaultGroups } from '../../../src/core/cluster/default-layout.js';
+import { NO_DICTIONARIES } from '../../../src/core/cluster/dictionaries/dictionaries.js';
+import { EMPTY_MAP } from '../../../src/core/cluster/map/cluster-map.js';
+import { encodeMapCommand } from '../../../src/core/cluster/map/map-codec.js';
+import { encodeMemberCommand } from '../../../src/core/cluster/membership/member-codec.js';
+import { NO_MEMBERS } from '../../../src/core/cluster/membership/members.js';
+import { NO_USERS } from '../../../src/core/cluster/users/users.js';
+import { EMPTY_CONF_STATE, type Entry, type Snapshot } from '../../../src/core/raft/types.js';
+import { incarnations, newMap, nodes } from '../../core/cluster/some-maps.js';
+import { member } from '../../core/cluster/some-members.js';
 
 const entry = (data: Uint8Array): Entry => ({ term: 1, index: 1, type: 'normal', data });
 const creation = entry(

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { committedEvent } from '../../../src/actors/control/participant.js';
 import { handedOver } from '../../../src/actors/runtime/hand-over.js';
-import type { Entry } from '../../../src/raft/types.js';
+import type { Entry } from '../../../src/core/raft/types.js';
 
 const entry = (index: number, data: Uint8Array): Entry => ({ type: 'normal', term: 1, index, data });
 

@@ -1,8 +1,8 @@
 import { beforeEach, expect, test } from 'vitest';
-import { UserAdmin } from '../../../src/actors/control/user-admin.js';
 import { UserTable } from '../../../src/actors/control/cluster-state.js';
-import type { UserChange } from '../../../src/cluster/users/users.js';
-import { somePassword } from '../../cluster/some-users.js';
+import { UserAdmin } from '../../../src/actors/control/user-admin.js';
+import type { UserChange } from '../../../src/core/cluster/users/users.js';
+import { somePassword } from '../../core/cluster/some-users.js';
 import { LoneLeader } from './lone-leader.js';
 
 let node: LoneLeader;

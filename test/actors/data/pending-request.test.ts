@@ -2,9 +2,9 @@ import { beforeEach, expect, test } from 'vitest';
 import { PendingRequests, type PendingRequest } from '../../../src/actors/data/pending-request.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
-import type { KvReply, KvRequest } from '../../../src/store/requests.js';
-import { VirtualScheduler } from '../../support/virtual-scheduler.js';
+import type { KvReply, KvRequest } from '../../../src/core/store/requests.js';
 import { answerTo } from '../../../src/service/ask.js';
+import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 const GET: KvRequest = { type: 'get', key: Uint8Array.of(1) };
 const MISS: KvReply = { type: 'get', value: null, version: 0 };

@@ -4,9 +4,9 @@
  */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
-import type { ClusterMap } from '../../../src/cluster/map/cluster-map.js';
-import { ALWAYS, FOREVER, type KvRequest } from '../../../src/store/requests.js';
-import { applyAll, incarnationOf } from '../../cluster/some-maps.js';
+import type { ClusterMap } from '../../../src/core/cluster/map/cluster-map.js';
+import { ALWAYS, FOREVER, type KvRequest } from '../../../src/core/store/requests.js';
+import { applyAll, incarnationOf } from '../../core/cluster/some-maps.js';
 import { VirtualNodes, type Outcome } from './virtual-nodes.js';
 import { ACTING, dropFolded, keysOf, MAP, replicaOf, tableOf } from './without-n2.js';
 

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { countAll, flushAll, scanAll, type Ask } from '../../../src/actors/ecc/ecc-router.js';
 import { DcacheError } from '../../../src/base/errors.js';
-import type { ScanRequest } from '../../../src/store/scan/scan-page.js';
+import type { ScanRequest } from '../../../src/core/store/scan/scan-page.js';
 
 const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values);
 const REQUEST: ScanRequest = { type: 'scan', prefix: bytes(), cursor: bytes(), limit: 4, withValues: false };

@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { Leave } from '../../../src/actors/ecc/leave.js';
-import { EMPTY_MAP } from '../../../src/cluster/map/cluster-map.js';
-import { applyAll, incarnationOf, newMap, withFirstNodeBack } from '../../cluster/some-maps.js';
+import { EMPTY_MAP } from '../../../src/core/cluster/map/cluster-map.js';
+import { applyAll, incarnationOf, newMap, withFirstNodeBack } from '../../core/cluster/some-maps.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 const MAP = newMap(2, 1);

@@ -4,13 +4,13 @@
  */
 import { afterEach, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
+import { FEATURE_VERSIONS } from '../../../src/base/features.js';
 import { Prng } from '../../../src/base/prng.js';
-import { FEATURE_VERSIONS } from '../../../src/compat/features.js';
-import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
-import { fieldsIn } from '../../../src/store/hashes/fields.js';
-import type { EvictionPolicy } from '../../../src/store/reclaim/eviction-policy.js';
-import { ALWAYS, FOREVER, type KvRequest, type Lifetime } from '../../../src/store/requests.js';
-import { applyAll, incarnationOf, newMap } from '../../cluster/some-maps.js';
+import { partitionOfSlot, slotOf } from '../../../src/core/cluster/slots.js';
+import { fieldsIn } from '../../../src/core/store/collections/fields.js';
+import type { EvictionPolicy } from '../../../src/core/store/reclaim/eviction-policy.js';
+import { ALWAYS, FOREVER, type KvRequest, type Lifetime } from '../../../src/core/store/requests.js';
+import { applyAll, incarnationOf, newMap } from '../../core/cluster/some-maps.js';
 import { VirtualNodes, type Outcome } from './virtual-nodes.js';
 import { loseN2 } from './without-n2.js';
 

@@ -6,11 +6,11 @@ import { afterEach, expect, test } from 'vitest';
 import { MemoryReclaim } from '../../../src/actors/ecc/memory-reclaim.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
-import { NodeMemory } from '../../../src/replication/node-memory.js';
-import { STANDARD_LAYOUT } from '../../../src/store/segments/layout.js';
-import { ALWAYS, FOREVER, type KvRequest } from '../../../src/store/requests.js';
-import { SlabPool } from '../../../src/store/segments/slab-pool.js';
-import { newMap } from '../../cluster/some-maps.js';
+import { NodeMemory } from '../../../src/core/replication/memory/node-memory.js';
+import { ALWAYS, FOREVER, type KvRequest } from '../../../src/core/store/requests.js';
+import { STANDARD_LAYOUT } from '../../../src/core/store/segments/layout.js';
+import { SlabPool } from '../../../src/core/store/segments/slab-pool.js';
+import { newMap } from '../../core/cluster/some-maps.js';
 import { FakePartition } from './partition/fake-partition.js';
 import { type Outcome, VirtualNodes } from './virtual-nodes.js';
 

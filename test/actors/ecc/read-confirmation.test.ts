@@ -1,8 +1,8 @@
 import { beforeEach, expect, test } from 'vitest';
 import { ReadConfirmation } from '../../../src/actors/ecc/read-confirmation.js';
-import type { Group } from '../../../src/cluster/map/cluster-map.js';
-import type { ShardReply, ShardRequest } from '../../../src/replication/messages.js';
-import { groupOf, incarnationOf, newMap } from '../../cluster/some-maps.js';
+import type { Group } from '../../../src/core/cluster/map/cluster-map.js';
+import type { ShardReply, ShardRequest } from '../../../src/core/replication/messages.js';
+import { groupOf, incarnationOf, newMap } from '../../core/cluster/some-maps.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 /** RS(3,2): n1, n2 and n3 hold data, n4 and n5 parity. */

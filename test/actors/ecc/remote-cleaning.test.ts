@@ -3,9 +3,9 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { RemoteCleaning } from '../../../src/actors/ecc/remote-cleaning.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
-import { ALWAYS, type KvRequest } from '../../../src/store/requests.js';
-import { newMap } from '../../cluster/some-maps.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
+import { ALWAYS, type KvRequest } from '../../../src/core/store/requests.js';
+import { newMap } from '../../core/cluster/some-maps.js';
 import { type Outcome, VirtualNodes } from './virtual-nodes.js';
 
 const MIB = 1024 * 1024;

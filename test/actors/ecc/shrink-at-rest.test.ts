@@ -3,8 +3,8 @@
  * in virtual time.
  */
 import { afterEach, expect, test } from 'vitest';
-import { ALWAYS, FOREVER, type KvRequest } from '../../../src/store/requests.js';
-import { newMap } from '../../cluster/some-maps.js';
+import { ALWAYS, FOREVER, type KvRequest } from '../../../src/core/store/requests.js';
+import { newMap } from '../../core/cluster/some-maps.js';
 import { VirtualNodes } from './virtual-nodes.js';
 
 const KEYS = Array.from({ length: 1_000 }, (_, i) => new TextEncoder().encode(`key ${i}`));

@@ -1,9 +1,9 @@
 /** The shared fixture for tests of an acting primary: three nodes with RS(2,1), of which n2 goes down. */
-import type { ClusterMap } from '../../../src/cluster/map/cluster-map.js';
-import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
 import type { Replica } from '../../../src/actors/ecc/replica.js';
-import type { SegmentTable } from '../../../src/store/segments/segment-table.js';
-import { applyAll, incarnationOf, newMap } from '../../cluster/some-maps.js';
+import type { ClusterMap } from '../../../src/core/cluster/map/cluster-map.js';
+import { partitionOfSlot, slotOf } from '../../../src/core/cluster/slots.js';
+import type { SegmentTable } from '../../../src/core/store/segments/segment-table.js';
+import { applyAll, incarnationOf, newMap } from '../../core/cluster/some-maps.js';
 import type { VirtualNodes } from './virtual-nodes.js';
 
 export const MAP = newMap(2, 1);

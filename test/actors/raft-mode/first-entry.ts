@@ -1,4 +1,4 @@
-import type { Entry } from '../../../src/raft/types.js';
+import type { Entry } from '../../../src/core/raft/types.js';
 
 /** The empty entry with which a leader begins its term. The leader proposes writes only after it has applied it. */
 export function firstEntryOf(term: number, index: number): Entry {

@@ -6,10 +6,10 @@ import { StateMachine } from '../../../src/actors/raft-mode/state-machine.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { ClusterId, NodeId, RaftId } from '../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
-import type { ClusterView } from '../../../src/cluster/view.js';
+import type { ClusterView } from '../../../src/core/cluster/view.js';
+import { NO_CAP } from '../../../src/core/store/reclaim/memory-cap.js';
+import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
 import { MapStore } from '../../oracle/map-store.js';
-import { NO_CAP } from '../../../src/store/reclaim/memory-cap.js';
-import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/store/requests.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 import { firstEntryOf } from './first-entry.js';
 

@@ -3,10 +3,10 @@ import { PIECE_SIZES } from '../../../src/actors/data/piece-sizes.js';
 import { type PendingWrite, WritePath } from '../../../src/actors/raft-mode/write-path.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
-import { decodeWriteBatch } from '../../../src/store/log/write-batch.js';
-import { NO_CAP } from '../../../src/store/reclaim/memory-cap.js';
-import type { KvReply, WriteReply, WriteRequest } from '../../../src/store/requests.js';
-import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
+import { decodeWriteBatch } from '../../../src/core/store/log/write-batch.js';
+import { NO_CAP } from '../../../src/core/store/reclaim/memory-cap.js';
+import type { KvReply, WriteReply, WriteRequest } from '../../../src/core/store/requests.js';
+import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { headerAt } from '../../support/batch-header.js';
 import { pendingRequest } from '../../support/callers.js';
 

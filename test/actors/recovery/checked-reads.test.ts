@@ -3,9 +3,9 @@
  * virtual time.
  */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { ALWAYS, FOREVER, type KvRequest } from '../../../src/store/requests.js';
-import { RecordView } from '../../../src/store/segments/record.js';
-import { applyAll, incarnationOf, newMap } from '../../cluster/some-maps.js';
+import { ALWAYS, FOREVER, type KvRequest } from '../../../src/core/store/requests.js';
+import { RecordView } from '../../../src/core/store/segments/record.js';
+import { applyAll, incarnationOf, newMap } from '../../core/cluster/some-maps.js';
 import { VirtualNodes, type Outcome } from '../ecc/virtual-nodes.js';
 
 const [K, M] = [3, 2];

@@ -3,10 +3,10 @@
  * stores in virtual time.
  */
 import { expect, test } from 'vitest';
-import type { ClusterMap } from '../../../src/cluster/map/cluster-map.js';
-import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
-import { ALWAYS, FOREVER, type KvRequest } from '../../../src/store/requests.js';
-import { applyAll, incarnationOf, newMap } from '../../cluster/some-maps.js';
+import type { ClusterMap } from '../../../src/core/cluster/map/cluster-map.js';
+import { partitionOfSlot, slotOf } from '../../../src/core/cluster/slots.js';
+import { ALWAYS, FOREVER, type KvRequest } from '../../../src/core/store/requests.js';
+import { applyAll, incarnationOf, newMap } from '../../core/cluster/some-maps.js';
 import { VirtualNodes } from '../ecc/virtual-nodes.js';
 
 const MAP = newMap(3, 2);

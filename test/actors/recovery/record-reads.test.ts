@@ -3,10 +3,10 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { MetricName } from '../../../src/base/metrics.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
-import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/store/requests.js';
-import { offsetOf, segmentOf } from '../../../src/store/segments/layout.js';
-import type { SegmentStore } from '../../../src/store/segments/segment-store.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
+import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
+import { offsetOf, segmentOf } from '../../../src/core/store/segments/layout.js';
+import type { SegmentStore } from '../../../src/core/store/segments/segment-store.js';
 import { VirtualNodes } from '../ecc/virtual-nodes.js';
 import { ACTING, dropFolded, keysOf, loseN2, MAP, replicaOf, tableOf } from '../ecc/without-n2.js';
 

@@ -6,9 +6,9 @@ import fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { bytesEqual } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
+import { ALWAYS, FOREVER, type KvRequest } from '../../../src/core/store/requests.js';
 import type { ScrubProgress } from '../../../src/service/scrub-run.js';
-import { ALWAYS, FOREVER, type KvRequest } from '../../../src/store/requests.js';
-import { applyAll, incarnationOf, newMap } from '../../cluster/some-maps.js';
+import { applyAll, incarnationOf, newMap } from '../../core/cluster/some-maps.js';
 import { VirtualNodes } from '../ecc/virtual-nodes.js';
 
 const [K, M] = [3, 2];

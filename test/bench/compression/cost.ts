@@ -2,10 +2,10 @@
  * Measures how much longer a compressed value takes to write and to read in the thread that serves clients. It uses CPU
  * time, so that other load on the machine has little effect.
  */
-import { trainDictionary } from '../../../src/compression/dictionary-trainer.js';
-import { ValuePacker } from '../../../src/compression/value-packer.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { median } from '../../../src/bench/measure/statistics.js';
+import { trainDictionary } from '../../../src/core/compression/dictionary-trainer.js';
+import { ValuePacker } from '../../../src/core/compression/value-packer.js';
 
 export interface CostRow {
   readonly valueBytes: number;

@@ -2,10 +2,10 @@
  * Measures the longest stall that clients see under load when a node is stopped with SIGTERM, when it rejoins, and
  * during a rolling restart, in both modes. Every failed request is reported; there should be none.
  */
-import { isFullyRedundant } from '../../../src/cluster/redundancy.js';
+import { median } from '../../../src/bench/measure/statistics.js';
+import { isFullyRedundant } from '../../../src/core/cluster/redundancy.js';
 import { bufferCodec, DcacheClient } from '../../../src/index.js';
 import { ProcessCluster, type ClusterShape } from '../../support/process-cluster.js';
-import { median } from '../../../src/bench/measure/statistics.js';
 import { Lane, pause } from '../shared/lane.js';
 import { fill, keyOf, valueOf, type EntrySize } from './entries.js';
 import { eccShape, raftShape, type Code } from './shapes.js';

@@ -3,11 +3,11 @@
  * and one of sequential gets use two keys of the measured partition, while other clients keep the cluster busy. The
  * gets read a key that is never written, because a read that sees an uncommitted write has to wait for it.
  */
-import type { ClusterReport } from '../../../src/reports/cluster-report.js';
-import { isFullyRedundant } from '../../../src/cluster/redundancy.js';
 import { median } from '../../../src/bench/measure/statistics.js';
-import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
+import { isFullyRedundant } from '../../../src/core/cluster/redundancy.js';
+import { partitionOfSlot, slotOf } from '../../../src/core/cluster/slots.js';
 import { bufferCodec, DcacheClient } from '../../../src/index.js';
+import type { ClusterReport } from '../../../src/service/reports/cluster-report.js';
 import { ProcessCluster } from '../../support/process-cluster.js';
 import { Lane, pause } from '../shared/lane.js';
 import { fill, keyOf, valueOf, type EntrySize } from './entries.js';

@@ -5,7 +5,7 @@
 import { asDcacheError } from '../../../src/base/errors.js';
 import { plainKeyOf, Values, type EntrySize } from '../../../src/bench/workload/entries.js';
 import { bufferCodec, DcacheClient } from '../../../src/index.js';
-import type { ClusterReport } from '../../../src/reports/cluster-report.js';
+import type { ClusterReport } from '../../../src/service/reports/cluster-report.js';
 import { ProcessCluster, type ClusterShape } from '../../support/process-cluster.js';
 import { growBy } from './grow.js';
 

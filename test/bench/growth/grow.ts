@@ -1,9 +1,9 @@
 /** Adds nodes to a running cluster, as `dcache cluster add` does, and follows the rebalancing until it finishes. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { addNode, fetchMap } from '../../../src/grpc/cluster-client.js';
-import type { MapReport } from '../../../src/cluster/map/map-report.js';
-import { isFullyRedundant } from '../../../src/cluster/redundancy.js';
-import type { ClusterReport } from '../../../src/reports/cluster-report.js';
+import type { MapReport } from '../../../src/core/cluster/map/map-report.js';
+import { isFullyRedundant } from '../../../src/core/cluster/redundancy.js';
+import { addNode, fetchMap } from '../../../src/net/grpc/cluster-client.js';
+import type { ClusterReport } from '../../../src/service/reports/cluster-report.js';
 import type { ProcessCluster } from '../../support/process-cluster.js';
 
 /** One node is polled for the map, which costs it a millisecond. */

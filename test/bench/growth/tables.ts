@@ -1,7 +1,7 @@
 /** Formats the results of the growth benchmark as tables. */
-import { plainTable } from '../../../src/cli/tables/tables.js';
 import { presentBytes } from '../../../src/base/amounts.js';
-import type { ClusterReport } from '../../../src/reports/cluster-report.js';
+import { plainTable } from '../../../src/cli/tables/tables.js';
+import type { ClusterReport } from '../../../src/service/reports/cluster-report.js';
 import type { Taken } from './capacity.js';
 import { shardCountsOf } from './grow.js';
 import type { PhaseFigures } from './steady-load.js';

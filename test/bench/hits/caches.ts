@@ -4,7 +4,7 @@ import { parseAddress } from '../../../src/base/address.js';
 import { residentBytesOf } from '../../../src/bench/measure/proc.js';
 import { startRedisServers } from '../../../src/bench/rivals/redis.js';
 import type { EntrySize } from '../../../src/bench/workload/entries.js';
-import { slotOf } from '../../../src/cluster/slots.js';
+import { slotOf } from '../../../src/core/cluster/slots.js';
 import { ProcessCluster } from '../../support/process-cluster.js';
 import { eccShape, RS_3_2 } from '../ecc/shapes.js';
 import { FillingClient } from './filling-client.js';

@@ -4,20 +4,20 @@
  * of the leader's work is measured.
  */
 import type { Incarnation, NodeId } from '../../../src/base/ids.js';
-import { applyMapCommand, positionsToDeclare } from '../../../src/cluster/map/apply-map-command.js';
+import type { Code } from '../../../src/core/cluster/code-layout.js';
+import { DEFAULT_ECC_TIMINGS as TIMINGS } from '../../../src/core/cluster/leases/ecc-timings.js';
+import { EMPTY_REPORT, type GroupEpoch, type Heartbeat } from '../../../src/core/cluster/leases/heartbeat.js';
+import { applyMapCommand, positionsToDeclare } from '../../../src/core/cluster/map/apply-map-command.js';
 import {
   EMPTY_MAP,
   primaryOf,
   type ClusterMap,
   type Group,
   type GroupMember,
-} from '../../../src/cluster/map/cluster-map.js';
-import type { Code } from '../../../src/cluster/code-layout.js';
-import { DEFAULT_ECC_TIMINGS as TIMINGS } from '../../../src/cluster/leases/ecc-timings.js';
-import { EMPTY_REPORT, type GroupEpoch, type Heartbeat } from '../../../src/cluster/leases/heartbeat.js';
-import type { Declaration, MapCommand } from '../../../src/cluster/map/map-commands.js';
-import { encodeMap } from '../../../src/cluster/map/map-codec.js';
-import { NodeObserver } from '../../../src/cluster/map/node-observer.js';
+} from '../../../src/core/cluster/map/cluster-map.js';
+import { encodeMap } from '../../../src/core/cluster/map/map-codec.js';
+import type { Declaration, MapCommand } from '../../../src/core/cluster/map/map-commands.js';
+import { NodeObserver } from '../../../src/core/cluster/map/node-observer.js';
 
 const STEP_MS = 10;
 /** The delay from a proposal until the map contains it. */

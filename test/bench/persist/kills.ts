@@ -3,11 +3,11 @@
  * that were lost.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { setPersist } from '../../../src/grpc/cluster-client.js';
 import { inBatches } from '../../../src/bench/run/requests.js';
 import { plainTable } from '../../../src/cli/tables/tables.js';
-import { isFullyRedundant } from '../../../src/cluster/redundancy.js';
+import { isFullyRedundant } from '../../../src/core/cluster/redundancy.js';
 import { bufferCodec, DcacheClient, DcacheError } from '../../../src/index.js';
+import { setPersist } from '../../../src/net/grpc/cluster-client.js';
 import { ProcessCluster } from '../../support/process-cluster.js';
 import { fill, keyOf, valueOf } from '../ecc/entries.js';
 import { eccShape, RS_3_2 } from '../ecc/shapes.js';

@@ -1,11 +1,11 @@
 /**
  * Measures the cost of a node leaving and rejoining, with or without load, from the cluster's own reports and counters.
  */
-import type { ClusterReport } from '../../../src/reports/cluster-report.js';
-import { isFullyRedundant } from '../../../src/cluster/redundancy.js';
 import { asDcacheError } from '../../../src/base/errors.js';
 import { cpuSecondsOf } from '../../../src/bench/measure/proc.js';
+import { isFullyRedundant } from '../../../src/core/cluster/redundancy.js';
 import type { DcacheClient } from '../../../src/index.js';
+import type { ClusterReport } from '../../../src/service/reports/cluster-report.js';
 import type { ProcessCluster } from '../../support/process-cluster.js';
 import { keyOf, valueOf, type EntrySize } from '../ecc/entries.js';
 import { delaysSince, loopDelays, quantileOf, type LoopDelays } from '../shared/loop-delays.js';

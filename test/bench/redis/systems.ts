@@ -1,12 +1,12 @@
 /** Starts the systems to compare on free loopback ports, and stops and removes them afterwards. */
 import { readFileSync, rmSync } from 'node:fs';
 import { Redis } from 'ioredis';
-import { redisVersion, startRedisServers, type TlsFiles } from '../../../src/bench/rivals/redis.js';
 import { parseAddress } from '../../../src/base/address.js';
 import type { Mode } from '../../../src/base/ids.js';
+import { redisVersion, startRedisServers, type TlsFiles } from '../../../src/bench/rivals/redis.js';
 import { versionOf } from '../../../src/bench/rivals/rival.js';
 import { keyOf } from '../../../src/bench/workload/entries.js';
-import { slotOf } from '../../../src/cluster/slots.js';
+import { slotOf } from '../../../src/core/cluster/slots.js';
 import { freePorts } from '../../support/free-ports.js';
 import { ProcessCluster, type NodeFlags } from '../../support/process-cluster.js';
 import { eccShape, nameOf, raftShape, RS_2_1 } from '../ecc/shapes.js';

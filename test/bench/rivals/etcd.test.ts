@@ -1,7 +1,7 @@
 import { createServer } from 'node:net';
 import { afterEach, expect, test, vi } from 'vitest';
-import { waitUntilReady } from '../../../src/grpc/channel.js';
 import { openEtcdChannel } from '../../../src/bench/rivals/etcd.js';
+import { waitUntilReady } from '../../../src/net/grpc/channel.js';
 import { FakeNode, mapAnswers } from '../../support/fake-node.js';
 
 afterEach(() => void vi.unstubAllEnvs());

@@ -3,12 +3,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { UnsafeAddress } from '../../../src/base/errors.js';
 import { describe, expect, test } from 'vitest';
-import type { ClusterReport, NodeReport } from '../../../src/reports/cluster-report.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { checkCluster, type ClusterProbe } from '../../../src/cli/doctor/cluster-checks.js';
 import { presentFindings } from '../../../src/cli/doctor/finding.js';
 import { checkAddons, checkDataFolder, checkNode } from '../../../src/cli/doctor/machine-checks.js';
 import { checkSettings } from '../../../src/cli/doctor/setting-checks.js';
+import type { ClusterReport, NodeReport } from '../../../src/service/reports/cluster-report.js';
 
 const node = (nodeId: string, changes: Partial<NodeReport> = {}): NodeReport => ({
   nodeId,

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { Parser } from '@oclif/core';
 import { expect, test } from 'vitest';
 import { nodeFlags, nodeOptions } from '../../../src/cli/flags/node-flags.js';
-import { parseConfig } from '../../../src/node/config-file.js';
-import { flagOf, SETTING_NAMES, settingOf, type Kind } from '../../../src/node/settings.js';
+import { parseConfig } from '../../../src/node/config/config-file.js';
+import { flagOf, SETTING_NAMES, settingOf, type Kind } from '../../../src/node/config/settings.js';
 
 test('every flag has its environment variable', () => {
   for (const [name, flag] of Object.entries(nodeFlags)) {

@@ -1,7 +1,7 @@
 /** Tests the commands that `cluster start` suggests. test/docs/code-blocks.test.ts runs them against a real cluster. */
 import { expect, test } from 'vitest';
 import { nextSteps, type StartedNode } from '../../../src/cli/hints/next-steps.js';
-import { defaultNode } from '../../../src/cluster/default-layout.js';
+import { defaultNode } from '../../../src/core/cluster/default-layout.js';
 
 interface Variant {
   readonly nodes?: number;

@@ -1,8 +1,8 @@
 /** Tests that the commands suggested to the operator work exactly as printed. */
 import { expect, test } from 'vitest';
 import { joinCommand, startCommand as startCommandOf } from '../../../src/cli/hints/start-command.js';
-import { newMap } from '../../cluster/some-maps.js';
-import { replaceCommand } from '../../../src/reports/status/start-command.js';
+import { replaceCommand } from '../../../src/service/reports/status/start-command.js';
+import { newMap } from '../../core/cluster/some-maps.js';
 import { clusterOf, DOWN } from '../some-reports.js';
 
 test('a node of the default layout is started again with what all were started with', () => {

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import type { ClusterReport, NodeReport } from '../../../src/reports/cluster-report.js';
 import { absenceProblem, type RestartEvent, restartOne, restartOrder } from '../../../src/cli/nodes/rolling-restart.js';
-import { reportMap } from '../../../src/cluster/map/map-report.js';
-import { rejoinProgress } from '../../../src/cluster/redundancy.js';
-import { applyAll, incarnationOf, newMap } from '../../cluster/some-maps.js';
+import { reportMap } from '../../../src/core/cluster/map/map-report.js';
+import { rejoinProgress } from '../../../src/core/cluster/redundancy.js';
+import type { ClusterReport, NodeReport } from '../../../src/service/reports/cluster-report.js';
+import { applyAll, incarnationOf, newMap } from '../../core/cluster/some-maps.js';
 
 const MAP = newMap(2, 1);
 /** A report in which n3 has left group 0. */

@@ -3,10 +3,10 @@ import { expect, test } from 'vitest';
 import type { EccReport } from '../../../src/actors/data/data-plane.js';
 import type { NodeId } from '../../../src/base/ids.js';
 import { StatusAnnouncer, sentence } from '../../../src/cli/nodes/run-node.js';
-import { EMPTY_MAP } from '../../../src/cluster/map/cluster-map.js';
-import type { ClusterView } from '../../../src/cluster/view.js';
-import { newMap } from '../../cluster/some-maps.js';
-import { CLUSTER, member } from '../../cluster/some-members.js';
+import { EMPTY_MAP } from '../../../src/core/cluster/map/cluster-map.js';
+import type { ClusterView } from '../../../src/core/cluster/view.js';
+import { newMap } from '../../core/cluster/some-maps.js';
+import { CLUSTER, member } from '../../core/cluster/some-members.js';
 
 const view = (changed: Partial<ClusterView> = {}): ClusterView => ({
   nodeId: 'n1' as NodeId,

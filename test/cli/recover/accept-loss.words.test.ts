@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { describeLoss, whatElse, describeNeededNodes } from '../../../src/cli/recover/accept-loss.js';
-import { reportMap } from '../../../src/cluster/map/map-report.js';
-import { newMap } from '../../cluster/some-maps.js';
+import { reportMap } from '../../../src/core/cluster/map/map-report.js';
+import { newMap } from '../../core/cluster/some-maps.js';
 import { clusterOf, DOWN } from '../some-reports.js';
 
 const MAP = reportMap(newMap(3, 2), 7);

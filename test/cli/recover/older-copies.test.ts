@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { splitByReadiness } from '../../../src/cli/recover/older-copies.js';
-import type { GroupLossReport } from '../../../src/cluster/loss/loss-report.js';
+import type { GroupLossReport } from '../../../src/core/cluster/loss/loss-report.js';
 
 function lossOf(group: number, joinIndex: number): GroupLossReport {
   const copies = [{ position: 0, nodeId: 'n4', asOfMs: 1, lostRecords: 0, joinIndex }];

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import type { NodeReport } from '../../../src/reports/cluster-report.js';
-import { describeEvent, type RecoveryEvent } from '../../../src/reports/status/recovery-events.js';
 import { RecoveryWatch } from '../../../src/cli/recover/recovery-watch.js';
-import { applyAll, incarnationOf, newMap } from '../../cluster/some-maps.js';
+import type { NodeReport } from '../../../src/service/reports/cluster-report.js';
+import { describeEvent, type RecoveryEvent } from '../../../src/service/reports/status/recovery-events.js';
+import { applyAll, incarnationOf, newMap } from '../../core/cluster/some-maps.js';
 import { clusterOf, DOWN, eccOf, transferTo } from '../some-reports.js';
 
 const MAP = newMap(2, 1);

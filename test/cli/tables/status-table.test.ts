@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import type { ClusterReport, NodeReport } from '../../../src/reports/cluster-report.js';
-import { statusTable } from '../../../src/cli/tables/status-table.js';
-import { summary } from '../../../src/reports/status/sentences.js';
 import { presentBytes } from '../../../src/base/amounts.js';
+import { statusTable } from '../../../src/cli/tables/status-table.js';
+import type { ClusterReport, NodeReport } from '../../../src/service/reports/cluster-report.js';
+import { summary } from '../../../src/service/reports/status/sentences.js';
 
 const node = (nodeId: string, changed: Partial<NodeReport> = {}): NodeReport => ({
   nodeId,

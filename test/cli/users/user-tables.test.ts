@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { previewUserChange } from '../../../src/cli/users/preview-change.js';
 import { anonymousAccessNote, userTable, describePermissions } from '../../../src/cli/users/user-tables.js';
 import { reportUser } from '../../../src/service/cluster-admin.js';
-import { somePassword, user } from '../../cluster/some-users.js';
+import { somePassword, user } from '../../core/cluster/some-users.js';
 
 const ANN = reportUser(user('ann'));
 const DEFAULT = reportUser(user('default', { passwords: [], needsNoPassword: true }));

@@ -3,16 +3,16 @@
  * (docs/internals/replication.md, I30).
  */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { NearHolds, type NearRules } from '../../../src/actors/ecc/partition/near-holds.js';
-import { messagesIn, type NearCodec, TO_HOLDER, TO_NODE } from '../../../src/links/near/near-codec.js';
 import { ByteWriter } from '../../../src/base/byte-writer.js';
 import { toLatin1 } from '../../../src/base/bytes.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
 import { Copies } from '../../../src/client/near/copies.js';
 import { Holding } from '../../../src/client/near/holding.js';
+import { areComplete } from '../../../src/core/store/watch/invalidations.js';
+import { messagesIn, type NearCodec, TO_HOLDER, TO_NODE } from '../../../src/net/protocols/near/near-codec.js';
 import type { ToHolder, ToNode } from '../../../src/service/near/messages.js';
+import { NearHolds, type NearRules } from '../../../src/service/near/near-holds.js';
 import { NearSession } from '../../../src/service/near/near-session.js';
-import { areComplete } from '../../../src/store/watch/invalidations.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 const TWO_COPIES_BYTES = 500;

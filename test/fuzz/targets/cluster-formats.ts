@@ -1,14 +1,14 @@
 /** Fuzz targets for the messages between control threads, and for the cluster state in the Raft log and snapshots. */
 import fc from 'fast-check';
-import { decodeControlMessage, encodeControlMessage } from '../../../src/compat/control-message-codec.js';
+import { decodeControlMessage, encodeControlMessage } from '../../../src/actors/control/control-message-codec.js';
 import { decodeDescription, encodeDescription } from '../../../src/actors/control/snapshots/snapshot-description.js';
 import { snapshotName } from '../../../src/actors/data/snapshot-files.js';
-import type { DictionaryCommand } from '../../../src/cluster/dictionaries/dictionaries.js';
+import type { DictionaryCommand } from '../../../src/core/cluster/dictionaries/dictionaries.js';
 import {
   decodeDictionaryCommand,
   encodeDictionaryCommand,
-} from '../../../src/cluster/dictionaries/dictionary-codec.js';
-import { decodeMap, decodeMapCommand, encodeMap, encodeMapCommand } from '../../../src/cluster/map/map-codec.js';
+} from '../../../src/core/cluster/dictionaries/dictionary-codec.js';
+import { decodeMap, decodeMapCommand, encodeMap, encodeMapCommand } from '../../../src/core/cluster/map/map-codec.js';
 import {
   decodeAddedMembers,
   decodeMemberCommand,
@@ -16,19 +16,19 @@ import {
   encodeAddedMembers,
   encodeMemberCommand,
   encodeMembers,
-} from '../../../src/cluster/membership/member-codec.js';
+} from '../../../src/core/cluster/membership/member-codec.js';
 import {
   decodeUserCommand,
   decodeUsers,
   encodeUserCommand,
   encodeUsers,
-} from '../../../src/cluster/users/user-codec.js';
-import { decodeConfChange, encodeConfChange } from '../../../src/raft/conf-change.js';
-import { decodePeerMessage, encodePeerMessage } from '../../../src/raft/message-codec.js';
-import type { PeerMessage } from '../../../src/raft/messages.js';
-import { someHeartbeat, someHeartbeatReply, someMap, someMapCommand } from '../../cluster/some-maps.js';
-import { someCommand, someMember, someMembers } from '../../cluster/some-members.js';
-import { someUserCommand, someUsers } from '../../cluster/some-users.js';
+} from '../../../src/core/cluster/users/user-codec.js';
+import { decodeConfChange, encodeConfChange } from '../../../src/core/raft/conf-change.js';
+import { decodePeerMessage, encodePeerMessage } from '../../../src/core/raft/message-codec.js';
+import type { PeerMessage } from '../../../src/core/raft/messages.js';
+import { someHeartbeat, someHeartbeatReply, someMap, someMapCommand } from '../../core/cluster/some-maps.js';
+import { someCommand, someMember, someMembers } from '../../core/cluster/some-members.js';
+import { someUserCommand, someUsers } from '../../core/cluster/some-users.js';
 import { PEER_MESSAGES } from '../../support/peer-message-arbitraries.js';
 import type { Target } from '../target.js';
 import { formatTarget } from './formats.js';

@@ -7,8 +7,8 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
-import { openRaftLog } from '../../../src/disk/lmdb/open-log.js';
-import { batch, entriesOf } from '../../raft/raft-log-contract.js';
+import { openRaftLog } from '../../../src/platform/disk/lmdb/open-log.js';
+import { batch, entriesOf } from '../../core/raft/raft-log-contract.js';
 import type { Target } from '../target.js';
 import { isError } from './formats.js';
 

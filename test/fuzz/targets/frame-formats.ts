@@ -2,8 +2,15 @@
 import assert from 'node:assert/strict';
 import { crc32 } from 'node:zlib';
 import fc from 'fast-check';
-import { FrameReader } from '../../../src/net/frame-reader.js';
-import { FRAME_HEADER_BYTES, LinkFault, PAYLOAD_UNIT_BYTES, emptyFrame } from '../../../src/net/frame.js';
+import { withoutRecycling } from '../../../src/base/buffer-pool.js';
+import { MalformedBytes } from '../../../src/base/byte-reader.js';
+import { ByteWriter } from '../../../src/base/byte-writer.js';
+import { concatBytes } from '../../../src/base/bytes.js';
+import { crc32c } from '../../../src/base/crc32c.js';
+import type { PeerMessage } from '../../../src/core/raft/messages.js';
+import { controlFrameIn, ControlFrames } from '../../../src/net/grpc/peer/control-link.js';
+import { FRAME_HEADER_BYTES, LinkFault, PAYLOAD_UNIT_BYTES, emptyFrame } from '../../../src/net/link/frame.js';
+import { FrameReader } from '../../../src/net/link/frame-reader.js';
 import {
   handshakeFrame,
   clientHandshakeFrame,
@@ -11,43 +18,36 @@ import {
   readClientHandshake,
   readRefusal,
   refusalFrame,
-} from '../../../src/net/handshake.js';
-import {
-  messagesIn as nearMessagesIn,
-  type NearCodec,
-  TO_HOLDER,
-  TO_NODE,
-} from '../../../src/links/near/near-codec.js';
-import {
-  type Answer,
-  answersIn as channelAnswersIn,
-  Batch,
-  type Question,
-  questionsIn,
-} from '../../../src/links/pubsub/questions.js';
-import { withoutRecycling } from '../../../src/base/buffer-pool.js';
-import { framesOf, MAX_PAYLOAD_BYTES, messagesIn } from '../../../src/links/data/message-frames.js';
+} from '../../../src/net/link/handshake.js';
+import { framesOf, MAX_PAYLOAD_BYTES, messagesIn } from '../../../src/net/protocols/data/message-frames.js';
 import {
   answersIn,
   FrameWriter,
   requestsIn,
   type AskedRequest,
   type GivenAnswer,
-} from '../../../src/links/forwarding/kv-frames.js';
-import { decodeFrame, encodeFrame } from '../../../src/disk/lmdb/journal-frame.js';
-import { encodeEntry, entryKey } from '../../../src/disk/lmdb/records.js';
-import { ByteWriter } from '../../../src/base/byte-writer.js';
-import { concatBytes } from '../../../src/base/bytes.js';
-import { crc32c } from '../../../src/base/crc32c.js';
-import { incarnationOf, node, someHeartbeat } from '../../cluster/some-maps.js';
-import { directoryOf, reportOf } from '../../support/directories.js';
-import { controlFrameIn, ControlFrames } from '../../../src/grpc/peer/control-link.js';
-import { MalformedBytes } from '../../../src/base/byte-reader.js';
-import type { PeerMessage } from '../../../src/raft/messages.js';
-import { someAnswer, someAskedRequest } from '../../links/forwarding/some-answers.js';
-import { CLUSTER } from '../../cluster/some-members.js';
-import { entriesOf } from '../../raft/raft-log-contract.js';
+} from '../../../src/net/protocols/forwarding/kv-frames.js';
+import {
+  messagesIn as nearMessagesIn,
+  type NearCodec,
+  TO_HOLDER,
+  TO_NODE,
+} from '../../../src/net/protocols/near/near-codec.js';
+import {
+  type Answer,
+  answersIn as channelAnswersIn,
+  Batch,
+  type Question,
+  questionsIn,
+} from '../../../src/net/protocols/pubsub/questions.js';
+import { decodeFrame, encodeFrame } from '../../../src/platform/disk/lmdb/journal-frame.js';
+import { encodeEntry, entryKey } from '../../../src/platform/disk/lmdb/records.js';
+import { incarnationOf, node, someHeartbeat } from '../../core/cluster/some-maps.js';
+import { CLUSTER } from '../../core/cluster/some-members.js';
+import { entriesOf } from '../../core/raft/raft-log-contract.js';
+import { someAnswer, someAskedRequest } from '../../net/protocols/forwarding/some-answers.js';
 import { ANY_DATA_MESSAGE } from '../../support/data-message-arbitraries.js';
+import { directoryOf, reportOf } from '../../support/directories.js';
 import { PEER_MESSAGES } from '../../support/peer-message-arbitraries.js';
 import type { Target } from '../target.js';
 

@@ -4,16 +4,16 @@
  */
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
-import { ClusterDefinition } from '../../../src/grpc/generated/dcache/v1/cluster.js';
-import { KvDefinition, KvReply, KvRequest, SessionRequest, SessionResponse } from '../../../src/grpc/generated/dcache/v1/kv.js'; // prettier-ignore
-import { JoinResponse, RaftDefinition, Speaker } from '../../../src/grpc/generated/dcache/v1/raft.js';
-import { readReply, writeReply } from '../../../src/grpc/session/kv-replies.js';
-import { readRequest, writeRequest } from '../../../src/grpc/session/kv-requests.js';
-import { readJoinAnswer, readNodeIdentity, senderOf } from '../../../src/grpc/peer/peer-messages.js';
-import { decodeRequest } from '../../../src/grpc/service-definition.js';
+import { ClusterDefinition } from '../../../src/net/grpc/generated/dcache/v1/cluster.js';
+import { KvDefinition, KvReply, KvRequest, SessionRequest, SessionResponse } from '../../../src/net/grpc/generated/dcache/v1/kv.js'; // prettier-ignore
 import { ByteWriter } from '../../../src/base/byte-writer.js';
 import { DcacheError } from '../../../src/base/errors.js';
-import { nodeIdentity } from '../../cluster/some-members.js';
+import { JoinResponse, RaftDefinition, Speaker } from '../../../src/net/grpc/generated/dcache/v1/raft.js';
+import { readJoinAnswer, readNodeIdentity, senderOf } from '../../../src/net/grpc/peer/peer-messages.js';
+import { decodeRequest } from '../../../src/net/grpc/service-definition.js';
+import { readReply, writeReply } from '../../../src/net/grpc/session/kv-replies.js';
+import { readRequest, writeRequest } from '../../../src/net/grpc/session/kv-requests.js';
+import { nodeIdentity } from '../../core/cluster/some-members.js';
 import { someReply, someRequest } from '../../support/request-arbitraries.js';
 import type { Target } from '../target.js';
 

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { basename } from 'node:path';
 import fc from 'fast-check';
 import { DcacheError, EXIT_DATA } from '../../../src/base/errors.js';
-import { parseManifest } from '../../../src/redis/dump/aof-manifest.js';
-import { readCommands, type ReplayCommand } from '../../../src/redis/dump/read-commands.js';
-import { ENTRIES, entriesOf, inChunks, rdbOf } from '../../redis/dump/rdb-samples.js';
+import { parseManifest } from '../../../src/redis/rdb/aof-manifest.js';
+import { readCommands, type ReplayCommand } from '../../../src/redis/rdb/read-commands.js';
+import { ENTRIES, entriesOf, inChunks, rdbOf } from '../../redis/rdb/rdb-samples.js';
 import { request } from '../../support/redis-socket.js';
 import type { Target } from '../target.js';
 

@@ -4,43 +4,43 @@
  */
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
-import * as records from '../../../src/disk/lmdb/records.js';
 import { MalformedBytes } from '../../../src/base/byte-reader.js';
+import { ByteWriter } from '../../../src/base/byte-writer.js';
 import { concatBytes } from '../../../src/base/bytes.js';
 import { crc32c } from '../../../src/base/crc32c.js';
-import { openCursor, sealCursor } from '../../../src/service/sealed-cursor.js';
-import { EntryWriter, visitEntry, type EntryVisitor } from '../../../src/replication/entry-codec.js';
-import { hashBytes } from '../../../src/store/segments/byte-hash.js';
-import { NONE_MARKED } from '../../../src/store/databases.js';
-import { decodeWriteBatch, encodeWriteBatch } from '../../../src/store/log/write-batch.js';
-import { decodeInteger, encodeInteger } from '../../../src/store/number-values.js';
-import { SipKeyHash } from '../../../src/store/index/key-hash.js';
-import { SPAN_BYTES } from '../../../src/store/segments/layout.js';
-import type { LoggedWrite } from '../../../src/store/log/logged-writes.js';
-import { RecordRefs } from '../../../src/store/segments/record.js';
-import { decodePosition, encodePosition } from '../../../src/store/scan/scan-cursor.js';
-import { copyOfSegment } from '../../../src/store/segments/segment-table.js';
-import type { SegmentStore } from '../../../src/store/segments/segment-store.js';
-import { SlabPool } from '../../../src/store/segments/slab-pool.js';
-import { cutSnapshot, SnapshotLoader } from '../../../src/store/snapshot/snapshot.js';
-import {
-  decodeFrame,
-  encodeHeader,
-  encodeSegment,
-  type StoreFrame,
-} from '../../../src/store/snapshot/snapshot-frames.js';
-import { CLUSTER } from '../../cluster/some-members.js';
-import { entry, snapshotAt } from '../../raft/raft-log-contract.js';
-import { ByteWriter } from '../../../src/base/byte-writer.js';
+import { EntryWriter, visitEntry, type EntryVisitor } from '../../../src/core/replication/codecs/entry-codec.js';
 import {
   finishFrame,
   FRAME_HEAD_BYTES,
   framesIn as journalFramesIn,
   recordsIn,
-} from '../../../src/replication/journal-codec.js';
-import { someImage, someRecords } from '../../replication/some-images.js';
+} from '../../../src/core/replication/codecs/journal-codec.js';
+import { NONE_MARKED } from '../../../src/core/store/databases.js';
+import { SipKeyHash } from '../../../src/core/store/index/key-hash.js';
+import type { LoggedWrite } from '../../../src/core/store/log/logged-writes.js';
+import { decodeWriteBatch, encodeWriteBatch } from '../../../src/core/store/log/write-batch.js';
+import { decodeInteger, encodeInteger } from '../../../src/core/store/number-values.js';
+import { decodePosition, encodePosition } from '../../../src/core/store/scan/scan-cursor.js';
+import { hashBytes } from '../../../src/core/store/segments/byte-hash.js';
+import { SPAN_BYTES } from '../../../src/core/store/segments/layout.js';
+import { RecordRefs } from '../../../src/core/store/segments/record.js';
+import type { SegmentStore } from '../../../src/core/store/segments/segment-store.js';
+import { copyOfSegment } from '../../../src/core/store/segments/segment-table.js';
+import { SlabPool } from '../../../src/core/store/segments/slab-pool.js';
+import { cutSnapshot, SnapshotLoader } from '../../../src/core/store/snapshot/snapshot.js';
+import {
+  decodeFrame,
+  encodeHeader,
+  encodeSegment,
+  type StoreFrame,
+} from '../../../src/core/store/snapshot/snapshot-frames.js';
+import * as records from '../../../src/platform/disk/lmdb/records.js';
+import { openCursor, sealCursor } from '../../../src/service/sealed-cursor.js';
+import { CLUSTER } from '../../core/cluster/some-members.js';
+import { entry, snapshotAt } from '../../core/raft/raft-log-contract.js';
+import { someImage, someRecords } from '../../core/replication/some-images.js';
+import { patterned, SEED, SMALL_LAYOUT, smallStore } from '../../core/store/store-fixture.js';
 import { fileOf, imageIn } from '../../support/images.js';
-import { patterned, SEED, SMALL_LAYOUT, smallStore } from '../../store/store-fixture.js';
 import { someKey, someValue, someWrite } from '../../support/request-arbitraries.js';
 import type { Target } from '../target.js';
 import { formatTarget, isError, isMalformed } from './formats.js';

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { NULL_LOGGER } from '../../../src/base/log.js';
-import { SpoolFile } from '../../../src/disk/spool-file.js';
+import { PLAIN } from '../../../src/net/security/dialer.js';
 import { NodeBackups } from '../../../src/node/backup/node-backups.js';
-import { PLAIN } from '../../../src/security/dialer.js';
+import { SpoolFile } from '../../../src/platform/disk/spool-file.js';
 
 const dataFolder = mkdtempSync(join(tmpdir(), 'dcache-save-'));
 const disk = Object.assign(statfsSync(dataFolder), { bsize: 1024 ** 2, frsize: 1024 ** 2 });

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { resolveConfig } from '../../../src/node/config.js';
-import { derivedLimitBytes } from '../../../src/node/memory-limit.js';
-import type { NodeOptions } from '../../../src/node/node-options.js';
-import { startLine } from '../../../src/node/start-line.js';
-import { NO_LIMITS } from '../../../src/system/machine-limits.js';
+import { resolveConfig } from '../../../src/node/config/config.js';
+import type { NodeOptions } from '../../../src/node/config/node-options.js';
+import { derivedLimitBytes } from '../../../src/node/memory/memory-limit.js';
+import { startLine } from '../../../src/node/monitoring/start-line.js';
+import { NO_LIMITS } from '../../../src/platform/system/machine-limits.js';
 
 const GIB = 1024 ** 3;
 const MACHINE: NodeOptions = {

@@ -1,14 +1,14 @@
 /** Tests commands that run away from their keys, mostly against their execution at the keys. */
 import { beforeEach, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
+import { isWrite, type KvRequest } from '../../../src/core/store/requests.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { scatterGather } from '../../../src/redis/fallback/scatter-gather.js';
 import { failureReply } from '../../../src/redis/resp/error-replies.js';
 import { writtenReply } from '../../../src/redis/resp/replies.js';
 import type { Ask } from '../../../src/service/ask.js';
-import { isWrite, type KvRequest } from '../../../src/store/requests.js';
 import { UNSTAGED_VERSION } from '../../support/fake-cache.js';
-import { CommandsOnAStore } from '../collections/commands-on-a-store.js';
+import { CommandsOnAStore } from '../commands/commands-on-a-store.js';
 
 let store: CommandsOnAStore;
 let asked: KvRequest[];

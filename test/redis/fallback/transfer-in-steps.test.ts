@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
+import type { KvRequest } from '../../../src/core/store/requests.js';
 import { swapInSteps, transferInSteps } from '../../../src/redis/fallback/transfer-in-steps.js';
 import type { Ask, KvAnswer } from '../../../src/service/ask.js';
 import { TEMPORARY_MARK } from '../../../src/service/whole-collections.js';
-import type { KvRequest } from '../../../src/store/requests.js';
 import { EmptyCache } from '../scripts/empty-cache.js';
 
 const [FIRST, SECOND, SPARE] = [Buffer.from('first'), Buffer.from('second'), Buffer.from('spare')];

@@ -3,12 +3,12 @@
  * a single pass.
  */
 import { expect, test } from 'vitest';
+import { encodeFields } from '../../../src/core/store/collections/fields.js';
+import { encodeAny } from '../../../src/core/store/collections/hash-answers.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { replyFrom } from '../../../src/redis/exec/direct-command.js';
 import { StringList } from '../../../src/redis/resp/large-replies.js';
 import { isLarge, type Protocol, type Reply, writtenReply } from '../../../src/redis/resp/replies.js';
-import { encodeFields } from '../../../src/store/hashes/fields.js';
-import { encodeAny } from '../../../src/store/hashes/hash-answers.js';
 
 const FIELDS = encodeFields(
   Array.from({ length: 50_000 }, (_, i) => ({ name: Buffer.from(`f${i}`), value: Buffer.alloc(i % 30, 'v') })),

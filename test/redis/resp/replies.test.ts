@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import type { PinnedValue } from '../../../src/core/store/requests.js';
 import {
   errorReply,
   OK,
@@ -8,7 +9,6 @@ import {
   type Reply,
   type ReplySink,
 } from '../../../src/redis/resp/replies.js';
-import type { PinnedValue } from '../../../src/store/requests.js';
 
 function written(reply: Reply, protocol: Protocol): string {
   const parts: Uint8Array[] = [];

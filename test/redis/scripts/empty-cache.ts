@@ -2,17 +2,17 @@
 import { DcacheError } from '../../../src/base/errors.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import { finished } from '../../../src/base/paced.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
-import type { Bounds } from '../../../src/lua/machine.js';
-import { COMMANDS } from '../../../src/redis/commands/command-table.js';
-import type { Protocol } from '../../../src/redis/resp/replies.js';
-import { NodeScripts } from '../../../src/redis/scripts/node-scripts.js';
-import { encodeProgram, type ScriptScope } from '../../../src/redis/scripts/program.js';
-import { ScriptRunner } from '../../../src/redis/scripts/script-runner.js';
-import type { RemoteKeys } from '../../../src/store/overlay/overlay-key.js';
-import type { ReadKey } from '../../../src/store/overlay/transaction-overlay.js';
-import { NO_CAP } from '../../../src/store/reclaim/memory-cap.js';
-import { isWrite, type KeyRequest, type KvReply, type KvRequest, type Script } from '../../../src/store/requests.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
+import type { RemoteKeys } from '../../../src/core/store/overlay/overlay-key.js';
+import type { ReadKey } from '../../../src/core/store/overlay/transaction-overlay.js';
+import { NO_CAP } from '../../../src/core/store/reclaim/memory-cap.js';
+import {
+  isWrite,
+  type KeyRequest,
+  type KvReply,
+  type KvRequest,
+  type Script,
+} from '../../../src/core/store/requests.js';
 import {
   asLongProgram,
   isLongScript,
@@ -21,11 +21,17 @@ import {
   type LongScript,
   type ScriptAnswer,
   type ScriptedTransaction,
-} from '../../../src/store/scripts.js';
-import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
-import { splitStagedProgram } from '../../../src/store/staged/staged-program.js';
-import { KeyEventBuffer } from '../../../src/store/watch/key-event-buffer.js';
-import { KeyWatch } from '../../../src/store/watch/key-watch.js';
+} from '../../../src/core/store/scripts.js';
+import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
+import { splitStagedProgram } from '../../../src/core/store/staged/staged-program.js';
+import { KeyEventBuffer } from '../../../src/core/store/watch/key-event-buffer.js';
+import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
+import { COMMANDS } from '../../../src/redis/commands/command-table.js';
+import type { Bounds } from '../../../src/redis/lua/machine.js';
+import type { Protocol } from '../../../src/redis/resp/replies.js';
+import { NodeScripts } from '../../../src/redis/scripts/node-scripts.js';
+import { encodeProgram, type ScriptScope } from '../../../src/redis/scripts/program.js';
+import { ScriptRunner } from '../../../src/redis/scripts/script-runner.js';
 import { applyBatch } from '../../support/apply-batch.js';
 
 export interface Call {

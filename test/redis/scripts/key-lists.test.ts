@@ -1,8 +1,8 @@
 /** Tests the limit on the names that KEYS finds in a script. */
 import { Readable } from 'node:stream';
 import { expect, test } from 'vitest';
+import { featuresOf } from '../../../src/base/features.js';
 import { LIMITS } from '../../../src/base/limits.js';
-import { featuresOf } from '../../../src/compat/features.js';
 import { makeLists } from '../../../src/redis/scripts/key-lists.js';
 
 test.each([

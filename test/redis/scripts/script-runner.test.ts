@@ -1,10 +1,10 @@
 /** Tests scripts from the client's side: their replies and their lasting effects. */
 import { describe, expect, test } from 'vitest';
-import type { Bounds } from '../../../src/lua/machine.js';
+import { ALWAYS, FOREVER, type SeenKey } from '../../../src/core/store/requests.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
+import type { Bounds } from '../../../src/redis/lua/machine.js';
 import { type CommandReplies, decodeReplies, encodeCommands } from '../../../src/redis/scripts/program.js';
 import { ScriptRunner } from '../../../src/redis/scripts/script-runner.js';
-import { ALWAYS, FOREVER, type SeenKey } from '../../../src/store/requests.js';
 import { recordingLogger } from '../../support/recording-logger.js';
 import { EmptyCache, scripted } from './empty-cache.js';
 import { RECORDED, SOME_SCRIPTS } from './some-scripts.js';

@@ -1,12 +1,12 @@
 /** Runs staged programs directly on a store, without the protocol that locks their keys. */
 import { toLatin1 } from '../../../src/base/bytes.js';
 import type { Paced } from '../../../src/base/paced.js';
+import type { ReadKey, RemoteKeys } from '../../../src/core/store/overlay/overlay-key.js';
+import { isWrite, type KeyRequest } from '../../../src/core/store/requests.js';
+import type { StagedProgram, StagedResult } from '../../../src/core/store/scripts.js';
 import type { Protocol } from '../../../src/redis/resp/replies.js';
 import { decodeReplies, encodeCommands } from '../../../src/redis/scripts/program.js';
 import { STAGED_LIMITS, type StagedLimits } from '../../../src/redis/scripts/staged-budget.js';
-import type { ReadKey, RemoteKeys } from '../../../src/store/overlay/overlay-key.js';
-import { isWrite, type KeyRequest } from '../../../src/store/requests.js';
-import type { StagedProgram, StagedResult } from '../../../src/store/scripts.js';
 import { type Call, EmptyCache, scripted } from './empty-cache.js';
 
 export type Words = readonly (string | number | Uint8Array)[];

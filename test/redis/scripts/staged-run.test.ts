@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { toLatin1 } from '../../../src/base/bytes.js';
 import { finished } from '../../../src/base/paced.js';
+import { rejected } from '../../../src/core/store/requests.js';
+import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
 import { isTooMuch, listedScript } from '../../../src/redis/scripts/program.js';
-import { rejected } from '../../../src/store/requests.js';
-import { KeyWatch } from '../../../src/store/watch/key-watch.js';
 import { scripted } from './empty-cache.js';
 import { RECORDED, SOME_SCRIPTS } from './some-scripts.js';
 import { StagedCache, type Words } from './staged-cache.js';

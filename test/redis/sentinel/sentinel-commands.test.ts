@@ -1,9 +1,9 @@
 /** Tests the Sentinel port of node n2, whose directory the test sets. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import type { FailoverRequest } from '../../../src/cluster/discovery/directory.js';
-import { type DiscoveryView, resolveMasters } from '../../../src/cluster/discovery/discovery-view.js';
-import { SWITCH_DELAY_MS } from '../../../src/redis/sentinel/sentinel-events.js';
+import type { FailoverRequest } from '../../../src/core/cluster/discovery/directory.js';
+import { type DiscoveryView, resolveMasters } from '../../../src/core/cluster/discovery/discovery-view.js';
 import { Sentinel } from '../../../src/redis/sentinel/sentinel.js';
+import { SWITCH_DELAY_MS } from '../../../src/redis/sentinel/sentinel-events.js';
 import { directoryOf, reportOf, viewOf } from '../../support/directories.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
 import { type Decoded, decodeReply, lastReply, pipeline } from '../../support/redis-replies.js';

@@ -1,10 +1,10 @@
 /** Tests connections to the Redis port, in front of a fake cache that replies when the test tells it to. */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
-import { encodeDump } from '../../../src/redis/dump/dump-format.js';
+import type { KeyReply, KvReply, KvRequest } from '../../../src/core/store/requests.js';
+import { encodeDump } from '../../../src/redis/rdb/dump-format.js';
 import type { SlotOwners } from '../../../src/redis/server/slot-owners.js';
-import { SLOW_MS } from '../../../src/reports/activity/slow-requests.js';
-import type { KeyReply, KvReply, KvRequest } from '../../../src/store/requests.js';
+import { SLOW_MS } from '../../../src/service/reports/activity/slow-requests.js';
 import { UNSTAGED_VERSION } from '../../support/fake-cache.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
 import { type RedisSocket, request } from '../../support/redis-socket.js';

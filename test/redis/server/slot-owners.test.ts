@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import { arg, type Command } from '../../../src/redis/exec/command.js';
+import { slotOf } from '../../../src/core/cluster/slots.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
-import { ownerOf, ownParts, slotRuns, type SlotOwners } from '../../../src/redis/server/slot-owners.js';
-import { keysAmong } from '../../../src/redis/exec/key-arguments.js';
+import { arg, type Command } from '../../../src/redis/exec/definition/command.js';
+import { keysAmong } from '../../../src/redis/exec/definition/key-arguments.js';
 import { redirection } from '../../../src/redis/server/redirection.js';
-import { slotOf } from '../../../src/cluster/slots.js';
+import { ownerOf, ownParts, slotRuns, type SlotOwners } from '../../../src/redis/server/slot-owners.js';
 
 const [a, b, c] = ['a', 'b', 'c'].map((id, i) => ({ id, host: '10.0.0.1', port: 7601 + i })) as [Owner, Owner, Owner];
 type Owner = SlotOwners['self'];

@@ -1,7 +1,7 @@
 /** Tests client-side caching on one node. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import type { KvReply } from '../../../src/core/store/requests.js';
 import { Access } from '../../../src/service/access.js';
-import type { KvReply } from '../../../src/store/requests.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
 import type { RedisSocket } from '../../support/redis-socket.js';
 import { EmptyCache } from '../scripts/empty-cache.js';

@@ -1,11 +1,11 @@
 /** Tests a node with tracking clients and the primary of their keys, in virtual time. */
 import { beforeEach, expect, test } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
+import { areComplete } from '../../../src/core/store/watch/invalidations.js';
+import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
 import { TopologyUpdates } from '../../../src/service/topology.js';
 import { Interest } from '../../../src/service/tracking/interest.js';
 import { TrackedKeys, type Tracker } from '../../../src/service/tracking/tracked-keys.js';
-import { KeyWatch } from '../../../src/store/watch/key-watch.js';
-import { areComplete } from '../../../src/store/watch/invalidations.js';
 import { eccTopology } from '../../support/topology.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 

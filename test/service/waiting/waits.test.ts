@@ -1,9 +1,9 @@
 /** Tests clients of several nodes in the wait queues of their key's primary, in virtual time. */
 import { beforeEach, expect, test } from 'vitest';
+import { KeyWatch } from '../../../src/core/store/watch/key-watch.js';
 import { TopologyUpdates } from '../../../src/service/topology.js';
 import { WaitQueues } from '../../../src/service/waiting/wait-queues.js';
 import { type Finding, type Wait, Waits } from '../../../src/service/waiting/waits.js';
-import { KeyWatch } from '../../../src/store/watch/key-watch.js';
 import { raftTopology } from '../../support/topology.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 

@@ -1,6 +1,6 @@
 /** Defines the clusters of directed scenarios, which have no random faults and no random clients. */
-import { NO_CAP } from '../../../src/store/reclaim/memory-cap.js';
-import { MAX_SEGMENTS, SegmentLayout } from '../../../src/store/segments/layout.js';
+import { NO_CAP } from '../../../src/core/store/reclaim/memory-cap.js';
+import { MAX_SEGMENTS, SegmentLayout } from '../../../src/core/store/segments/layout.js';
 import { Draw } from '../scenario/draw.js';
 import type { EccParameters, JournalParameters } from '../scenario/ecc-parameters.js';
 import type { Parameters } from '../scenario/parameters.js';

@@ -2,7 +2,7 @@
 import { QUERY_AFTER_MS } from '../../../src/actors/ecc/transactions/resolver.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
-import { minMemoryLimitBytes } from '../../../src/replication/memory-reserve.js';
+import { minMemoryLimitBytes } from '../../../src/core/replication/memory/memory-reserve.js';
 import { calmEcc, ECC, withJournals } from './calm-parameters.js';
 import { A, B, C, type Director, type Hold, type Scenario, setOf } from './director.js';
 

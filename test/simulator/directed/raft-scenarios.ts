@@ -2,9 +2,9 @@
 import { assert } from '../../../src/base/assert.js';
 import { fromLatin1 } from '../../../src/base/bytes.js';
 import { asDcacheError, DcacheError } from '../../../src/base/errors.js';
-import { pinTo } from '../../../src/grpc/cluster-bond.js';
-import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
-import { asLongProgram } from '../../../src/store/scripts.js';
+import { asLongProgram } from '../../../src/core/store/scripts.js';
+import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
+import { pinTo } from '../../../src/net/grpc/cluster-pin.js';
 import type { SimNode } from '../node.js';
 import { packedWith } from '../packed-with.js';
 import { RaftSimPlane } from '../raft-mode.js';

@@ -2,7 +2,7 @@
 import { assert } from '../../../src/base/assert.js';
 import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
-import type { GroupReplica } from '../../../src/replication/group-replica.js';
+import type { GroupReplica } from '../../../src/core/replication/group-replica.js';
 import type { SimNode } from '../node.js';
 import { A, B, C, type Director, fillerKeys, type Scenario, setOf } from './director.js';
 

@@ -1,8 +1,8 @@
 /** Forces interleavings of ecc mode that random runs seldom reach (docs/internals/replication.md). */
 import { assert } from '../../../src/base/assert.js';
 import { fromLatin1 } from '../../../src/base/bytes.js';
-import { sameMember } from '../../../src/cluster/map/cluster-map.js';
-import { Invalidation } from '../../../src/store/watch/invalidations.js';
+import { sameMember } from '../../../src/core/cluster/map/cluster-map.js';
+import { Invalidation } from '../../../src/core/store/watch/invalidations.js';
 import type { SimNode } from '../node.js';
 import { Trace } from '../trace.js';
 import { World } from '../world.js';

@@ -1,8 +1,8 @@
 /** Sends requests between a push and the pop of the client that it wakes (docs/internals/replication.md, I56). */
 import { fromLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
+import { ALWAYS, type KvRequest } from '../../../src/core/store/requests.js';
 import type { WaitQueueOwner } from '../../../src/service/waiting/wait-queues.js';
-import { ALWAYS, type KvRequest } from '../../../src/store/requests.js';
 import { asStaged } from '../as-staged.js';
 import type { SimNode } from '../node.js';
 import { QueueNode } from '../queues/queue-node.js';

@@ -1,5 +1,5 @@
 /** Removes nodes for a pause, and crashes others before those have resynced (docs/internals/replication.md, I60 to I64). */
-import { reportLoss } from '../../../src/cluster/loss/loss-report.js';
+import { reportLoss } from '../../../src/core/cluster/loss/loss-report.js';
 import { atLeader } from '../administrator.js';
 import { calmEcc } from './calm-parameters.js';
 import { A, B, C, type Director, FILLER, fillerKeys, type Scenario } from './director.js';

@@ -2,8 +2,8 @@
 import { assert } from '../../../src/base/assert.js';
 import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
-import { reportLoss } from '../../../src/cluster/loss/loss-report.js';
-import { type Group, inSyncMember } from '../../../src/cluster/map/cluster-map.js';
+import { reportLoss } from '../../../src/core/cluster/loss/loss-report.js';
+import { type Group, inSyncMember } from '../../../src/core/cluster/map/cluster-map.js';
 import { atLeader } from '../administrator.js';
 import type { SimNode } from '../node.js';
 import type { Parameters } from '../scenario/parameters.js';

@@ -1,6 +1,6 @@
 /** Rolls back to copies that nodes have read from their disks (docs/internals/replication.md, I60 and I62). */
-import { reportLoss } from '../../../src/cluster/loss/loss-report.js';
-import { inSyncMember } from '../../../src/cluster/map/cluster-map.js';
+import { reportLoss } from '../../../src/core/cluster/loss/loss-report.js';
+import { inSyncMember } from '../../../src/core/cluster/map/cluster-map.js';
 import { atLeader } from '../administrator.js';
 import type { Parameters } from '../scenario/parameters.js';
 import { A, B, C, type Director, type Scenario, setOf } from './director.js';

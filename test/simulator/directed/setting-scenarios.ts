@@ -1,10 +1,10 @@
 /** Changes the memory limit and the eviction policy of a running cluster (docs/internals/storage.md). */
 import { DcacheError } from '../../../src/base/errors.js';
-import { minMemoryLimitBytes } from '../../../src/replication/memory-reserve.js';
+import type { RegistryEntry } from '../../../src/core/cluster/membership/registry.js';
+import { minMemoryLimitBytes } from '../../../src/core/replication/memory/memory-reserve.js';
 import { atLeader } from '../administrator.js';
 import { CALM_RAFT, calmEcc, ECC } from './calm-parameters.js';
 import { A, type Director, type Scenario, setOf } from './director.js';
-import type { RegistryEntry } from '../../../src/cluster/membership/registry.js';
 
 const MIN_BYTES = minMemoryLimitBytes({ ...ECC.code, layout: ECC.layout });
 /** More than one partition can hold under that limit, most of which is reserved. */

@@ -2,10 +2,10 @@
 import { assert } from '../../../src/base/assert.js';
 import { EMPTY_BYTES, fromLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
+import { minMemoryLimitBytes } from '../../../src/core/replication/memory/memory-reserve.js';
+import type { Caller, KvRequest } from '../../../src/core/store/requests.js';
 import { requestFor } from '../../../src/redis/exec/program-request.js';
 import { encodeProgram } from '../../../src/redis/scripts/program.js';
-import { minMemoryLimitBytes } from '../../../src/replication/memory-reserve.js';
-import type { Caller, KvRequest } from '../../../src/store/requests.js';
 import { asStaged } from '../as-staged.js';
 import type { SimNode } from '../node.js';
 import { RaftSimPlane } from '../raft-mode.js';

@@ -3,11 +3,11 @@
  * handshake reply in the other. While the network is blocked they wait, as with retransmission, until the connection is
  * abandoned.
  */
-import { refuseHandshake, type Handshake } from '../../../src/net/handshake.js';
-import type { GroupMember } from '../../../src/cluster/map/cluster-map.js';
-import type { DataMessage } from '../../../src/replication/messages.js';
-import type { DataNet } from './data-net.js';
+import type { GroupMember } from '../../../src/core/cluster/map/cluster-map.js';
+import type { DataMessage } from '../../../src/core/replication/messages.js';
+import { refuseHandshake, type Handshake } from '../../../src/net/link/handshake.js';
 import type { SimDataLinks } from './data-links.js';
+import type { DataNet } from './data-net.js';
 
 /** The interval of retransmissions and liveness checks. */
 const RETRY_MS = 15;

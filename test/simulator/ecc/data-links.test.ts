@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import type { Incarnation, NodeId } from '../../../src/base/ids.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
 import { BufferPool } from '../../../src/base/buffer-pool.js';
+import type { Incarnation, NodeId } from '../../../src/base/ids.js';
 import { Prng } from '../../../src/base/prng.js';
-import type { GroupMember } from '../../../src/cluster/map/cluster-map.js';
-import type { DataMessage } from '../../../src/replication/messages.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
+import type { GroupMember } from '../../../src/core/cluster/map/cluster-map.js';
+import type { DataMessage } from '../../../src/core/replication/messages.js';
 import { FaultCounts } from '../fault-counts.js';
 import { Network } from '../network.js';
 import { drawParameters } from '../scenario/parameters.js';

@@ -7,20 +7,20 @@
  * Messages are encoded by batch-codec.ts when they are sent. Some are re-encoded on arrival, and must give the same
  * bytes. As on a real link, the bytes of a frame are overwritten once its messages have been handled.
  */
+import type { DataLinkHandler, DataLinks, DataPeer } from '../../../src/actors/ecc/ports.js';
+import type { BufferPool } from '../../../src/base/buffer-pool.js';
+import { ByteReader } from '../../../src/base/byte-reader.js';
+import { ByteWriter } from '../../../src/base/byte-writer.js';
+import { featuresOf } from '../../../src/base/features.js';
+import type { Incarnation, NodeId } from '../../../src/base/ids.js';
+import type { Prng } from '../../../src/base/prng.js';
+import { sameMember, type GroupMember } from '../../../src/core/cluster/map/cluster-map.js';
+import { decodeMessageBatch, encodeMessageBatch } from '../../../src/core/replication/codecs/batch-codec.js';
+import { type DataMessage, isKept } from '../../../src/core/replication/messages.js';
+import type { LinkSelf } from '../../../src/net/link/handshake.js';
 import { copyOfBulk } from '../../support/copy-of-bulk.js';
 import { withOwnEntries } from '../../support/own-entries.js';
 import { POISON } from '../../support/poisoning-buffer-pool.js';
-import type { BufferPool } from '../../../src/base/buffer-pool.js';
-import type { DataLinkHandler, DataLinks, DataPeer } from '../../../src/actors/ecc/ports.js';
-import type { LinkSelf } from '../../../src/net/handshake.js';
-import { ByteReader } from '../../../src/base/byte-reader.js';
-import { ByteWriter } from '../../../src/base/byte-writer.js';
-import type { Incarnation, NodeId } from '../../../src/base/ids.js';
-import type { Prng } from '../../../src/base/prng.js';
-import { sameMember, type GroupMember } from '../../../src/cluster/map/cluster-map.js';
-import { featuresOf } from '../../../src/compat/features.js';
-import { decodeMessageBatch, encodeMessageBatch } from '../../../src/replication/batch-codec.js';
-import { type DataMessage, isKept } from '../../../src/replication/messages.js';
 import type { SimThread } from '../thread.js';
 import type { DataConnection } from './data-connection.js';
 import type { DataNet } from './data-net.js';

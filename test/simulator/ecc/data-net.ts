@@ -4,7 +4,7 @@
  */
 import type { DataPeer } from '../../../src/actors/ecc/ports.js';
 import type { Prng } from '../../../src/base/prng.js';
-import type { GroupMember } from '../../../src/cluster/map/cluster-map.js';
+import type { GroupMember } from '../../../src/core/cluster/map/cluster-map.js';
 import { KEEPS_TO_ITSELF } from '../invariants.js';
 import type { Network } from '../network.js';
 import type { DataLinkParameters } from '../scenario/ecc-parameters.js';

@@ -9,8 +9,8 @@
  * - Once the group is fully redundant, every sealed segment can again be rebuilt from any k members
  *   (decodability-checker.ts). Until then some may be missing.
  */
-import { neededMembers, sameMember, type ClusterMap, type Group } from '../../../src/cluster/map/cluster-map.js';
-import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
+import { neededMembers, sameMember, type ClusterMap, type Group } from '../../../src/core/cluster/map/cluster-map.js';
+import { partitionOfSlot, slotOf } from '../../../src/core/cluster/slots.js';
 import type { KvResult } from '../../checker/kv-model.js';
 import type { OperationHandle } from '../../checker/recorder.js';
 import { atLeader, pause, reportDefect } from '../administrator.js';

@@ -8,8 +8,8 @@ import {
   type ClusterMap,
   type Group,
   type GroupMember,
-} from '../../../src/cluster/map/cluster-map.js';
-import type { EccProcess } from './ecc-life.js';
+} from '../../../src/core/cluster/map/cluster-map.js';
+import type { EccProcess } from './ecc-process.js';
 
 export interface EccCluster {
   /** The running incarnations. */

@@ -1,17 +1,23 @@
 /**
  * Implements ecc mode in the simulator: data links, data sides, and the checkers that inspect them after every event.
  */
-import { chooseKernel } from '../../../src/threads/codec-pool/xor-kernels.js';
 import type { ControlEvent } from '../../../src/actors/control/events.js';
 import type { Prng } from '../../../src/base/prng.js';
-import { sameMember, type ClusterMap, type Group, type GroupMember } from '../../../src/cluster/map/cluster-map.js';
-import type { Heartbeat } from '../../../src/cluster/leases/heartbeat.js';
-import { erasureCode } from '../../../src/erasure/erasure-code.js';
-import { ErasureCodec } from '../../../src/erasure/erasure-codec.js';
-import type { PeerMessage } from '../../../src/raft/messages.js';
+import type { Heartbeat } from '../../../src/core/cluster/leases/heartbeat.js';
+import {
+  sameMember,
+  type ClusterMap,
+  type Group,
+  type GroupMember,
+} from '../../../src/core/cluster/map/cluster-map.js';
+import { erasureCode } from '../../../src/core/erasure/erasure-code.js';
+import { ErasureCodec } from '../../../src/core/erasure/erasure-codec.js';
+import type { PeerMessage } from '../../../src/core/raft/messages.js';
+import { chooseKernel } from '../../../src/platform/threads/codec-pool/xor-kernels.js';
+import { leftoversIn } from '../../support/leftovers.js';
 import { DictionaryCounts } from '../dictionary-counts.js';
 import { ECC_FAULTS } from '../fault-counts.js';
-import type { Fault } from '../mishap-kinds.js';
+import type { Fault } from '../fault-kinds.js';
 import { followingProblem } from '../raft-mode.js';
 import type { EccParameters } from '../scenario/ecc-parameters.js';
 import type { PlaneDeps, PlaneSetup, SimMode } from '../sim-mode.js';
@@ -19,26 +25,26 @@ import type { World } from '../world.js';
 import { DataNet } from './data-net.js';
 import { DeclaredLosses, rolledBackBy } from './declared-losses.js';
 import { incarnationByNode, type EccCluster } from './ecc-cluster.js';
-import type { EccProcess } from './ecc-life.js';
-import { eccFaults } from './ecc-mishaps.js';
+import { eccFaults } from './ecc-faults.js';
 import { EccSimPlane } from './ecc-plane.js';
+import type { EccProcess } from './ecc-process.js';
 import { EntryCensus } from './entry-census.js';
 import { Evictions } from './evictions.js';
 import { Flips } from './flips.js';
 import { AbsenceChecker } from './invariants/absence-checker.js';
 import { CapChecker } from './invariants/cap-checker.js';
 import { DecodabilityChecker } from './invariants/decodability-checker.js';
+import { DictionaryChecker } from './invariants/dictionary-checker.js';
 import { LeaseChecker } from './invariants/lease-checker.js';
 import { LogChecker } from './invariants/log-checker.js';
 import { MapChecker } from './invariants/map-checker.js';
-import { DictionaryChecker } from './invariants/dictionary-checker.js';
 import { MemoryChecker } from './invariants/memory-checker.js';
 import { checkMove } from './invariants/move-checker.js';
 import { ParityChecker } from './invariants/parity-checker.js';
 import { ReleaseChecker } from './invariants/release-checker.js';
 import { SealedSegments } from './invariants/sealed-segments.js';
-import { checkHeir, checkShares } from './invariants/share-checker.js';
 import { ShardChecker } from './invariants/shard-checker.js';
+import { checkHeir, checkShares } from './invariants/share-checker.js';
 import { StateChecker } from './invariants/state-checker.js';
 import { LossOracle } from './loss-oracle.js';
 import { PowerCuts } from './power-cuts.js';
@@ -46,7 +52,6 @@ import { SegmentFlips } from './segment-flips.js';
 import { locationOf, spareRoleOf } from './sim-locations.js';
 import { unevenZones } from './sim-zones.js';
 import { ValueFolders } from './value-folders.js';
-import { leftoversIn } from '../../support/leftovers.js';
 
 /** A rebuild of everything costs too much to be done after every event. */
 const REBUILD_EVERY_MS = 150;

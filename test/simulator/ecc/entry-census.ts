@@ -2,7 +2,7 @@
  * Counts the committed entries of partitions by kind, to show whether a run reached the situations that it was meant to
  * reach.
  */
-import { visitEntry } from '../../../src/replication/entry-codec.js';
+import { visitEntry } from '../../../src/core/replication/codecs/entry-codec.js';
 import type { EccCluster } from './ecc-cluster.js';
 
 export class EntryCensus {

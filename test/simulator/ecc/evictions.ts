@@ -8,17 +8,17 @@
  * the later pieces may delete nothing. In the history, each of them leaves the key either missing or unchanged. A hash
  * is evicted atomically, with its first record.
  */
-import { visitEntry } from '../../../src/replication/entry-codec.js';
-import { PROMISE_MS } from '../../../src/service/near/messages.js';
-import { decodeHeadValue } from '../../../src/store/segments/fragments.js';
-import type { Location } from '../../../src/store/segments/layout.js';
+import { visitEntry } from '../../../src/core/replication/codecs/entry-codec.js';
+import { decodeHeadValue } from '../../../src/core/store/segments/fragments.js';
+import type { Location } from '../../../src/core/store/segments/layout.js';
 import {
   isNumbered,
   RECORD_HEAD,
   RECORD_LAZY_FREE,
   type RecordRefs,
   RecordView,
-} from '../../../src/store/segments/record.js';
+} from '../../../src/core/store/segments/record.js';
+import { PROMISE_MS } from '../../../src/service/near/messages.js';
 import { HASH_KEYS, historyKeysOf } from '../hashes.js';
 import { LARGE_KEYS } from '../large-collections.js';
 import type { World } from '../world.js';

@@ -5,8 +5,8 @@
  */
 import { assert } from '../../../src/base/assert.js';
 import type { Prng } from '../../../src/base/prng.js';
-import type { ParityShards } from '../../../src/replication/parity-shards.js';
-import type { EccProcess } from './ecc-life.js';
+import type { ParityShards } from '../../../src/core/replication/parity-shards.js';
+import type { EccProcess } from './ecc-process.js';
 
 export interface Flip {
   readonly host: string;

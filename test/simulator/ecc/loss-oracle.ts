@@ -3,7 +3,7 @@
  * their memory or were removed and have not rejoined. It determines which faults are allowed now so that the run stays
  * within that bound whatever follows, and detects when the bound was exceeded.
  */
-import type { Group } from '../../../src/cluster/map/cluster-map.js';
+import type { Group } from '../../../src/core/cluster/map/cluster-map.js';
 import type { SimNode } from '../node.js';
 import type { World } from '../world.js';
 import { departedSurvivorsOf, incarnationByNode, survivorsOf, type EccCluster } from './ecc-cluster.js';

@@ -8,12 +8,12 @@ import { NULL_METRICS } from '../../../src/base/metrics.js';
 import type { Prng } from '../../../src/base/prng.js';
 import { Copies, type Copy, type Lease } from '../../../src/client/near/copies.js';
 import { Holding } from '../../../src/client/near/holding.js';
+import type { GetReply } from '../../../src/core/store/requests.js';
 import { PROMISE_MS } from '../../../src/service/near/messages.js';
 import { NearSession } from '../../../src/service/near/near-session.js';
 import { leaderOfKey } from '../../../src/service/topology.js';
-import type { GetReply } from '../../../src/store/requests.js';
-import type { SimProcess } from '../life.js';
 import type { SimPlane } from '../sim-mode.js';
+import type { SimProcess } from '../sim-process.js';
 import type { World } from '../world.js';
 
 /** The keys that clients write. */

@@ -11,26 +11,26 @@
  */
 import type { Checkpoints } from '../../../src/actors/ecc/disk/checkpoints.js';
 import type { DiskRules } from '../../../src/actors/ecc/disk/value-disk.js';
+import { overdueFlushMs } from '../../../src/core/cluster/leases/ecc-timings.js';
 import {
   type Group,
   type GroupMember,
   membersOf,
   neededMembers,
   sameMember,
-} from '../../../src/cluster/map/cluster-map.js';
-import { overdueFlushMs } from '../../../src/cluster/leases/ecc-timings.js';
-import type { Persist } from '../../../src/cluster/membership/members.js';
-import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
+} from '../../../src/core/cluster/map/cluster-map.js';
+import type { Persist } from '../../../src/core/cluster/membership/members.js';
+import { partitionOfSlot, slotOf } from '../../../src/core/cluster/slots.js';
 import type { KvInput, KvResult } from '../../checker/kv-model.js';
 import { type HistoryEvent } from '../../checker/recorder.js';
 import { DISK_FULL, DISK_HUNG, POWER_CUT } from '../fault-counts.js';
-import type { Fault, FaultContext } from '../mishap-kinds.js';
+import type { Fault, FaultContext } from '../fault-kinds.js';
 import type { SimNode } from '../node.js';
 import type { EccParameters } from '../scenario/ecc-parameters.js';
 import type { World } from '../world.js';
 import { type EccCluster, incarnationByNode } from './ecc-cluster.js';
-import type { EccProcess } from './ecc-life.js';
 import type { EccSimPlane } from './ecc-plane.js';
+import type { EccProcess } from './ecc-process.js';
 import type { LogChecker } from './invariants/log-checker.js';
 import type { MapChange } from './invariants/map-checker.js';
 import type { LossOracle } from './loss-oracle.js';

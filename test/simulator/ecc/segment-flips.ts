@@ -7,9 +7,9 @@
  * repeatedly until the segment is repaired.
  */
 import type { Prng } from '../../../src/base/prng.js';
-import { RecordView } from '../../../src/store/segments/record.js';
-import type { Segment } from '../../../src/store/segments/segment.js';
-import type { EccProcess } from './ecc-life.js';
+import { RecordView } from '../../../src/core/store/segments/record.js';
+import type { Segment } from '../../../src/core/store/segments/segment.js';
+import type { EccProcess } from './ecc-process.js';
 
 export interface SegmentFlip {
   readonly proc: EccProcess;

@@ -1,7 +1,7 @@
 /** Assigns the nodes of a simulated cluster to machines and zones, as they state them in their handshakes. */
-import { isAdditionalWorker, type Location, NO_LOCATION } from '../../../src/cluster/membership/machines.js';
-import { MAX_VOTERS } from '../../../src/cluster/membership/membership-plan.js';
-import type { ClusterView } from '../../../src/cluster/view.js';
+import { isAdditionalWorker, type Location, NO_LOCATION } from '../../../src/core/cluster/membership/machines.js';
+import { MAX_VOTERS } from '../../../src/core/cluster/membership/membership-plan.js';
+import type { ClusterView } from '../../../src/core/cluster/view.js';
 import type { Parameters } from '../scenario/parameters.js';
 import { zoneOfHost } from './sim-zones.js';
 

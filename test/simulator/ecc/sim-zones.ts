@@ -2,7 +2,7 @@
  * Assigns the nodes of a simulated cluster to zones, and checks that the holders of each group are spread evenly over
  * the zones once the cluster has settled.
  */
-import type { Group } from '../../../src/cluster/map/cluster-map.js';
+import type { Group } from '../../../src/core/cluster/map/cluster-map.js';
 
 /** Zones are assigned round-robin, so n1, n2 and n3 are in different ones. */
 export function zoneOfHost(host: string, zones: number): string {

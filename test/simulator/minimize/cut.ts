@@ -2,7 +2,7 @@
  * Describes what is omitted from a run, as a few plain values that together with the seed determine the shortened run.
  * They are printed after minimization (minimize.ts) and accepted by `npm run simulate -- --cut`.
  */
-import { defaultCode } from '../../../src/cluster/code-layout.js';
+import { defaultCode } from '../../../src/core/cluster/code-layout.js';
 import type { Parameters } from '../scenario/parameters.js';
 
 export interface Cut {

@@ -49,7 +49,7 @@ export const BACKUP_MUTATIONS = [
     name: 'dropped-segment-not-copied',
     breaks: 'I47 d: a segment is copied before it is dropped',
     scenario: 'cut segments are released before they are read',
-    file: 'src/store/snapshot/cut-segments.ts',
+    file: 'src/core/store/snapshot/cut-segments.ts',
     find: 'segment.beforeDrop = this.copy;',
     put: '',
   },

@@ -8,9 +8,9 @@
  */
 import { isMode } from '../../../src/base/ids.js';
 import { WorkingMemorySimulation } from '../../actors/data/working-memory-simulation.js';
-import { LeaseSimulation } from '../../cluster/lease-simulation.js';
-import { playGroup } from '../../replication/group-play.js';
-import { playHeldUpAck } from '../../replication/held-up-ack.js';
+import { LeaseSimulation } from '../../core/cluster/lease-simulation.js';
+import { playHeldUpAck } from '../../core/replication/delayed-ack.js';
+import { playGroup } from '../../core/replication/group-play.js';
 import { runScenario } from '../directed/director.js';
 import { SCENARIOS } from '../directed/scenarios.js';
 import { type RunReport, runWith } from '../run.js';

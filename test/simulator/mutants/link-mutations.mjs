@@ -1,6 +1,6 @@
 /** Lists the planted bugs in the handling of broken links (docs/internals/replication.md, I66). */
 
-const FILE = 'src/cluster/map/link-failures.ts';
+const FILE = 'src/core/cluster/map/link-failures.ts';
 
 /** @type {readonly import('./mutations.mjs').Mutation[]} */
 export const LINK_MUTATIONS = [
@@ -32,7 +32,7 @@ export const LINK_MUTATIONS = [
     name: 'isolated-node-rejoins',
     breaks: 'I66 b: it stays out until it is connected again',
     scenario: 'two nodes that share no group lose their link',
-    file: 'src/cluster/map/map-planner.ts',
+    file: 'src/core/cluster/map/map-planner.ts',
     find: '|| isIsolated(map, observed, member.nodeId)',
     put: '|| (isIsolated(map, observed, member.nodeId) && false)',
   },
@@ -40,7 +40,7 @@ export const LINK_MUTATIONS = [
     name: 'isolated-node-is-not-notified',
     breaks: 'I66 c: it learns that it must send its clients elsewhere',
     scenario: 'two idle followers lose one direction of their link',
-    file: 'src/cluster/map/node-observer.ts',
+    file: 'src/core/cluster/map/node-observer.ts',
     find: 'unreachable: unreachable.get(nodeId) ?? [],',
     put: 'unreachable: unreachable.get(nodeId)?.slice(0, 0) ?? [],',
   },

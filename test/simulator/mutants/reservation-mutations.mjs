@@ -46,7 +46,7 @@ export const RESERVATION_MUTATIONS = [
     name: 'request-waits-for-later-clients',
     breaks: 'I56: a request waits only for earlier clients',
     scenario: 'a key stays reserved for ever new clients in ecc mode',
-    file: 'src/store/watch/reservations.ts',
+    file: 'src/core/store/watch/reservations.ts',
     find: 'waitedMs <= reservedMs',
     put: 'true',
   },

@@ -10,13 +10,13 @@
 import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { Prng } from '../../../src/base/prng.js';
+import { ALWAYS } from '../../../src/core/store/requests.js';
 import { leaderOfKey } from '../../../src/service/topology.js';
 import type { Finding } from '../../../src/service/waiting/waits.js';
-import { ALWAYS } from '../../../src/store/requests.js';
 import { checkLinearizability } from '../../checker/check.js';
 import { HistoryRecorder } from '../../checker/recorder.js';
 import { pause } from '../administrator.js';
-import type { SimProcess } from '../life.js';
+import type { SimProcess } from '../sim-process.js';
 import type { World } from '../world.js';
 import { LineLink, MAX_DELAY_MS } from './line-link.js';
 import { type QueueInput, queueModel, type QueueResult } from './queue-model.js';

@@ -1,17 +1,17 @@
 /**
  * One incarnation of a node as the queue clients see it: its wait queues and blocked clients, wired as in
- * src/links/pubsub, and the Redis commands.
+ * src/net/protocols/pubsub, and the Redis commands.
  */
 import { assert } from '../../../src/base/assert.js';
 import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
+import type { KvReply, KvRequest } from '../../../src/core/store/requests.js';
+import { probeOf } from '../../../src/core/store/watch/reservations.js';
 import { encodedReplyIn } from '../../../src/redis/exec/program-request.js';
 import { decodeReplies, encodeCommands } from '../../../src/redis/scripts/program.js';
 import { type WaitQueueOwner, WaitQueues } from '../../../src/service/waiting/wait-queues.js';
 import { Waits } from '../../../src/service/waiting/waits.js';
-import type { KvReply, KvRequest } from '../../../src/store/requests.js';
-import { probeOf } from '../../../src/store/watch/reservations.js';
-import type { SimProcess } from '../life.js';
+import type { SimProcess } from '../sim-process.js';
 import type { SimThread } from '../thread.js';
 import type { QueueResult } from './queue-model.js';
 

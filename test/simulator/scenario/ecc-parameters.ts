@@ -1,13 +1,13 @@
 /** Draws the parameters that ecc mode adds to the common ones: erasure codes, leases, segment sizes and data links. */
 import { LIMITS } from '../../../src/base/limits.js';
-import { checkCode, defaultCode, type Code } from '../../../src/cluster/code-layout.js';
-import type { EccTimings } from '../../../src/cluster/leases/ecc-timings.js';
-import { type Persist, PERSISTS } from '../../../src/cluster/membership/members.js';
-import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
-import { MAX_SEGMENTS, SegmentLayout } from '../../../src/store/segments/layout.js';
-import { minMemoryLimitBytes } from '../../../src/replication/memory-reserve.js';
-import type { EvictionPolicy } from '../../../src/store/reclaim/eviction-policy.js';
-import { NO_CAP, type MemoryRules } from '../../../src/store/reclaim/memory-cap.js';
+import { checkCode, defaultCode, type Code } from '../../../src/core/cluster/code-layout.js';
+import type { EccTimings } from '../../../src/core/cluster/leases/ecc-timings.js';
+import { type Persist, PERSISTS } from '../../../src/core/cluster/membership/members.js';
+import { partitionOfSlot, slotOf } from '../../../src/core/cluster/slots.js';
+import { minMemoryLimitBytes } from '../../../src/core/replication/memory/memory-reserve.js';
+import type { EvictionPolicy } from '../../../src/core/store/reclaim/eviction-policy.js';
+import { NO_CAP, type MemoryRules } from '../../../src/core/store/reclaim/memory-cap.js';
+import { MAX_SEGMENTS, SegmentLayout } from '../../../src/core/store/segments/layout.js';
 import {
   ALL_STOPPED,
   DISK_FULL,

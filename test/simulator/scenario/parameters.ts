@@ -3,10 +3,10 @@
  * determine the run. Some groups of parameters have their own files; the mode-specific ones are in raft-parameters.ts
  * and ecc-parameters.ts.
  */
-import type { Mode } from '../../../src/base/ids.js';
 import type { ControlTimings, FlowLimits } from '../../../src/actors/control/control-options.js';
 import type { SnapshotPolicy } from '../../../src/actors/control/snapshots/snapshot-keeper.js';
-import type { MemoryRules } from '../../../src/store/reclaim/memory-cap.js';
+import type { Mode } from '../../../src/base/ids.js';
+import type { MemoryRules } from '../../../src/core/store/reclaim/memory-cap.js';
 import type { AddressParameters } from './address-parameters.js';
 import { Draw } from './draw.js';
 import { drawEccParameters, type EccParameters } from './ecc-parameters.js';

@@ -1,5 +1,5 @@
 /** Draws the parameters of a run in Raft mode. */
-import { NO_CAP, type MemoryRules } from '../../../src/store/reclaim/memory-cap.js';
+import { NO_CAP, type MemoryRules } from '../../../src/core/store/reclaim/memory-cap.js';
 import { scheduledKindsOf } from '../fault-counts.js';
 import { drawAddresses } from './address-parameters.js';
 import type { Draw } from './draw.js';

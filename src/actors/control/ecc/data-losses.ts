@@ -3,11 +3,11 @@
  * (cluster/loss/loss-plan.ts). Decisions are passed to the planner, which declares a loss as soon as that is allowed.
  */
 import { DcacheError } from '../../../base/errors.js';
-import type { ClusterMap, Group } from '../../../cluster/map/cluster-map.js';
-import type { AcceptedLoss } from '../../../cluster/map/observations.js';
-import type { NodeObserver } from '../../../cluster/map/node-observer.js';
-import { type LossPreview, withRollBack } from '../../../cluster/loss/loss-plan.js';
-import type { Scheduler } from '../../runtime/scheduler.js';
+import type { Scheduler } from '../../../base/scheduling/scheduler.js';
+import { type LossPreview, withRollBack } from '../../../core/cluster/loss/loss-plan.js';
+import type { ClusterMap, Group } from '../../../core/cluster/map/cluster-map.js';
+import type { NodeObserver } from '../../../core/cluster/map/node-observer.js';
+import type { AcceptedLoss } from '../../../core/cluster/map/observations.js';
 import { AppliedWaiters } from '../raft/applied-waiters.js';
 
 export interface DataLossesDeps {

@@ -5,21 +5,21 @@
  */
 import { assert, assertNever } from '../../../base/assert.js';
 import { isIncarnation } from '../../../base/ids.js';
-import type { DataReport, Heartbeat, HeartbeatReply } from '../../../cluster/leases/heartbeat.js';
-import type { WorkerLocations } from '../../../cluster/membership/machines.js';
-import type { NodeIdentity } from '../../../cluster/membership/node-identity.js';
-import type { ReadState, SoftState } from '../../../raft/ready.js';
-import type { Entry, SnapshotMetadata } from '../../../raft/types.js';
+import type { DataReport, Heartbeat, HeartbeatReply } from '../../../core/cluster/leases/heartbeat.js';
+import type { WorkerLocations } from '../../../core/cluster/membership/machines.js';
+import type { NodeIdentity } from '../../../core/cluster/membership/node-identity.js';
+import type { ReadState, SoftState } from '../../../core/raft/ready.js';
+import type { Entry, SnapshotMetadata } from '../../../core/raft/types.js';
 import { HeartbeatMonitor } from '../../heartbeat-monitor.js';
 import type { RaftStateMachine } from '../../raft-state-machine.js';
 import type { ClusterState } from '../cluster-state.js';
 import type { HeartbeatMessage } from '../control-message.js';
 import type { ControlDeps, EccOptions } from '../control-options.js';
-import type { DataLosses } from './data-losses.js';
 import type { ControlEvent } from '../events.js';
-import { HeartbeatSender } from './heartbeat-sender.js';
 import type { NodeDrains } from '../membership/node-drains.js';
 import type { ControlSender } from '../ports.js';
+import type { DataLosses } from './data-losses.js';
+import { HeartbeatSender } from './heartbeat-sender.js';
 
 export interface EccControlDeps extends Pick<
   ControlDeps,

@@ -6,7 +6,8 @@
  * expires, and the leader removes this node from its groups.
  */
 import type { Logger } from '../../../base/log.js';
-import type { EccTimings } from '../../../cluster/leases/ecc-timings.js';
+import type { Scheduler } from '../../../base/scheduling/scheduler.js';
+import type { EccTimings } from '../../../core/cluster/leases/ecc-timings.js';
 import {
   EMPTY_REPORT,
   sameRequests,
@@ -15,10 +16,9 @@ import {
   type UnavailableGroup,
   type Heartbeat,
   type HeartbeatReply,
-} from '../../../cluster/leases/heartbeat.js';
-import type { GroupMember } from '../../../cluster/map/cluster-map.js';
-import { LeaseHolder, type LeaseGrant } from '../../../cluster/leases/lease-holder.js';
-import type { Scheduler } from '../../runtime/scheduler.js';
+} from '../../../core/cluster/leases/heartbeat.js';
+import { LeaseHolder, type LeaseGrant } from '../../../core/cluster/leases/lease-holder.js';
+import type { GroupMember } from '../../../core/cluster/map/cluster-map.js';
 import { CompanionTimer } from '../companion-timer.js';
 import { MainWatchdog } from '../main-watchdog.js';
 

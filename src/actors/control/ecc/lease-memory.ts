@@ -2,7 +2,7 @@
  * Holds this node's lease in shared memory. The control thread publishes it, and the main thread reads it before every
  * reply (I4(e)).
  */
-import type { LeaseGrant } from '../../../cluster/leases/lease-holder.js';
+import type { LeaseGrant } from '../../../core/cluster/leases/lease-holder.js';
 import { newPublishedNumbers, type Numbers, NumbersReader, NumbersWriter } from '../../runtime/published-numbers.js';
 
 /**

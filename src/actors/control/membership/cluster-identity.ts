@@ -8,11 +8,11 @@
  */
 import { ENTRY_KIND } from '../../../base/entry-kind.js';
 import type { ClusterId, RaftId } from '../../../base/ids.js';
-import { decodeMemberCommand, encodeMemberCommand } from '../../../cluster/membership/member-codec.js';
-import type { Member, MemberCommand } from '../../../cluster/membership/members.js';
-import type { NodeIdentity } from '../../../cluster/membership/node-identity.js';
-import type { LogBatch, RaftLog } from '../../../raft/log-store.js';
-import { EMPTY_CONF_STATE, type ConfState, type Entry } from '../../../raft/types.js';
+import { decodeMemberCommand, encodeMemberCommand } from '../../../core/cluster/membership/member-codec.js';
+import type { Member, MemberCommand } from '../../../core/cluster/membership/members.js';
+import type { NodeIdentity } from '../../../core/cluster/membership/node-identity.js';
+import type { LogBatch, RaftLog } from '../../../core/raft/log-store.js';
+import { EMPTY_CONF_STATE, type ConfState, type Entry } from '../../../core/raft/types.js';
 import { decodeDescription } from '../snapshots/snapshot-description.js';
 
 /** The result of founding or joining a cluster: the raft id, and what the node knows about the cluster. */

@@ -6,11 +6,11 @@ import { assertNever } from '../../../base/assert.js';
 import { DcacheError, UnsafeAddress } from '../../../base/errors.js';
 import { isClusterId } from '../../../base/ids.js';
 import type { Prng } from '../../../base/prng.js';
-import { decideAdmission, type Admission, type PeerAnswer } from '../../../cluster/membership/admission.js';
-import type { Founder, NodeIdentity } from '../../../cluster/membership/node-identity.js';
-import type { Scheduler } from '../../runtime/scheduler.js';
-import type { Enrollment } from './cluster-identity.js';
+import type { Scheduler } from '../../../base/scheduling/scheduler.js';
+import { decideAdmission, type Admission, type PeerAnswer } from '../../../core/cluster/membership/admission.js';
+import type { Founder, NodeIdentity } from '../../../core/cluster/membership/node-identity.js';
 import type { PeerTransport } from '../ports.js';
+import type { Enrollment } from './cluster-identity.js';
 
 const ROUND_MS = 250;
 const HELLO_TIMEOUT_MS = 1_000;

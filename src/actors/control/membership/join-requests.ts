@@ -17,7 +17,7 @@
 import { DcacheError } from '../../../base/errors.js';
 import type { NodeId } from '../../../base/ids.js';
 import { LIMITS } from '../../../base/limits.js';
-import type { NodeIdentity } from '../../../cluster/membership/node-identity.js';
+import type { NodeIdentity } from '../../../core/cluster/membership/node-identity.js';
 import type { JoinAnswer, PeerTransport } from '../ports.js';
 import type { Membership } from './membership.js';
 

@@ -9,7 +9,7 @@
  *   node's new address from the probe, and replies with its own.
  */
 import { DcacheError } from '../../../base/errors.js';
-import type { Founder, NodeIdentity } from '../../../cluster/membership/node-identity.js';
+import type { Founder, NodeIdentity } from '../../../core/cluster/membership/node-identity.js';
 import type { PeerTransport } from '../ports.js';
 
 const HELLO_TIMEOUT_MS = 1_000;

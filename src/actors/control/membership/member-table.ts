@@ -4,7 +4,7 @@
  */
 import { ENTRY_KIND } from '../../../base/entry-kind.js';
 import type { ClusterId } from '../../../base/ids.js';
-import { decodeAddedMembers, decodeMemberCommand } from '../../../cluster/membership/member-codec.js';
+import { decodeAddedMembers, decodeMemberCommand } from '../../../core/cluster/membership/member-codec.js';
 import {
   applyMemberCommand,
   applyMembershipChange,
@@ -14,9 +14,9 @@ import {
   type Member,
   type Members,
   type Persist,
-} from '../../../cluster/membership/members.js';
-import type { ConfChangeV2 } from '../../../raft/conf-change.js';
-import type { Entry, Snapshot } from '../../../raft/types.js';
+} from '../../../core/cluster/membership/members.js';
+import type { ConfChangeV2 } from '../../../core/raft/conf-change.js';
+import type { Entry, Snapshot } from '../../../core/raft/types.js';
 import { decodeDescription } from '../snapshots/snapshot-description.js';
 
 export class MemberTable {

@@ -4,16 +4,23 @@
  * cluster/membership/membership-plan.ts and take effect only through the Raft log.
  */
 import { DcacheError } from '../../../base/errors.js';
-import { LIMITS } from '../../../base/limits.js';
 import { isNodeId, type NodeId, type RaftId } from '../../../base/ids.js';
+import { LIMITS } from '../../../base/limits.js';
+import type { Scheduler } from '../../../base/scheduling/scheduler.js';
+import {
+  planClusterVersion,
+  type VersionOutlook,
+  versionOutlookOf,
+  type VersionPlan,
+} from '../../../core/cluster/cluster-version.js';
 import {
   isAdditionalWorker,
   workerCountOf,
   type WorkerLocations,
   workersOf,
-} from '../../../cluster/membership/machines.js';
-import { encodeAddedMembers, encodeMemberCommand } from '../../../cluster/membership/member-codec.js';
-import { sameMember, type Member, type MemberCommand, type Persist } from '../../../cluster/membership/members.js';
+} from '../../../core/cluster/membership/machines.js';
+import { encodeAddedMembers, encodeMemberCommand } from '../../../core/cluster/membership/member-codec.js';
+import { sameMember, type Member, type MemberCommand, type Persist } from '../../../core/cluster/membership/members.js';
 import {
   planAdmission,
   planDemotion,
@@ -22,28 +29,21 @@ import {
   planRemoval,
   type MembershipChange,
   type MembershipObservation,
-} from '../../../cluster/membership/membership-plan.js';
-import {
-  planClusterVersion,
-  type VersionOutlook,
-  versionOutlookOf,
-  type VersionPlan,
-} from '../../../cluster/cluster-version.js';
-import type { NodeIdentity } from '../../../cluster/membership/node-identity.js';
+} from '../../../core/cluster/membership/membership-plan.js';
+import type { NodeIdentity } from '../../../core/cluster/membership/node-identity.js';
 import {
   applyRegistryChange,
   EMPTY_REGISTRY,
   type Registry,
   registryBytes,
   type RegistryChange,
-} from '../../../cluster/membership/registry.js';
-import type { NodeAddress } from '../../../cluster/view.js';
-import type { ConfState } from '../../../raft/types.js';
-import type { Scheduler } from '../../runtime/scheduler.js';
+} from '../../../core/cluster/membership/registry.js';
+import type { NodeAddress } from '../../../core/cluster/view.js';
+import type { ConfState } from '../../../core/raft/types.js';
+import type { RaftStateMachine } from '../../raft-state-machine.js';
+import type { JoinAnswer } from '../ports.js';
 import { AppliedWaiters } from '../raft/applied-waiters.js';
 import type { MemberTable } from './member-table.js';
-import type { JoinAnswer } from '../ports.js';
-import type { RaftStateMachine } from '../../raft-state-machine.js';
 
 const SMALL_CHANGE_BYTES = 64;
 

@@ -11,11 +11,11 @@
  */
 import { DcacheError } from '../../../base/errors.js';
 import type { NodeId } from '../../../base/ids.js';
-import type { ClusterMap } from '../../../cluster/map/cluster-map.js';
-import { planEmptying } from '../../../cluster/placement/move-plan.js';
-import type { NodeObserver } from '../../../cluster/map/node-observer.js';
-import { isLeaveRefused } from '../../../cluster/placement/planned-hand-over.js';
-import type { Scheduler } from '../../runtime/scheduler.js';
+import type { Scheduler } from '../../../base/scheduling/scheduler.js';
+import type { ClusterMap } from '../../../core/cluster/map/cluster-map.js';
+import type { NodeObserver } from '../../../core/cluster/map/node-observer.js';
+import { planEmptying } from '../../../core/cluster/placement/move-plan.js';
+import { isLeaveRefused } from '../../../core/cluster/placement/planned-hand-over.js';
 
 /** The drain timeout. It exceeds a new leader's quiet period plus a handover of each group. */
 const MAX_WAIT_MS = 10_000;

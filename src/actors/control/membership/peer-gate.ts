@@ -17,10 +17,10 @@ import {
   refusePeer,
   sortedFounders,
   type NodeIdentity,
-} from '../../../cluster/membership/node-identity.js';
+} from '../../../core/cluster/membership/node-identity.js';
+import type { PeerAddress } from '../ports.js';
 import type { KnownPeers } from './known-peers.js';
 import type { MemberTable } from './member-table.js';
-import type { PeerAddress } from '../ports.js';
 
 export class PeerGate {
   private readonly members: MemberTable;

@@ -1,6 +1,6 @@
 /** Tracks the leader's callers that wait for their change to be applied from the log. */
 import { DcacheError } from '../../../base/errors.js';
-import type { Scheduler } from '../../runtime/scheduler.js';
+import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 
 /** How long a caller waits for its change to be applied. */
 const CHANGE_TIMEOUT_MS = 10_000;

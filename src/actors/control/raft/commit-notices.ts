@@ -6,8 +6,8 @@
  * Raft tolerates late and lost messages. Any other message to the peer flushes the held Append first: a read reply is
  * useless to a follower that does not know the commit index, and other messages may concern an election.
  */
-import type { AppendMessage, PeerMessage } from '../../../raft/messages.js';
-import type { Scheduler } from '../../runtime/scheduler.js';
+import type { Scheduler } from '../../../base/scheduling/scheduler.js';
+import type { AppendMessage, PeerMessage } from '../../../core/raft/messages.js';
 
 /**
  * How long an empty Append is held. With one request in flight, the next entry follows after about one disk flush and

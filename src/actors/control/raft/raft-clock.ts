@@ -6,7 +6,7 @@
  * Invariant: no more ticks are delivered than the elapsed time allows. Messages may have arrived while this thread was
  * not running, so they get an event-loop iteration before the node campaigns.
  */
-import type { Scheduler } from '../../runtime/scheduler.js';
+import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 
 /** The longest time between wake-ups, which bounds how stale the visible cluster state can be. */
 const LONGEST_MS = 200;

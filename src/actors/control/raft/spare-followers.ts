@@ -8,10 +8,10 @@
  * merged, and only the newest heartbeat is kept. Raft tolerates late and lost messages, so this does not affect safety.
  * If a fast follower fails, requests wait for the end of one batching period.
  */
-import { payloadBytes } from '../../../raft/entry-size.js';
-import type { AppendMessage, PeerMessage } from '../../../raft/messages.js';
-import { type Quorum, quorumVote } from '../../../raft/quorum.js';
-import type { Scheduler } from '../../runtime/scheduler.js';
+import type { Scheduler } from '../../../base/scheduling/scheduler.js';
+import { payloadBytes } from '../../../core/raft/entry-size.js';
+import type { AppendMessage, PeerMessage } from '../../../core/raft/messages.js';
+import { type Quorum, quorumVote } from '../../../core/raft/quorum.js';
 
 export const SPELL_MS = 10;
 /** Held entries of this size are worth a message of their own. */

@@ -9,14 +9,14 @@
  */
 import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
-import { EMPTY_MAP, type ClusterMap } from '../../../cluster/map/cluster-map.js';
-import { NO_DICTIONARIES, type Dictionaries } from '../../../cluster/dictionaries/dictionaries.js';
-import { decodeDictionaries, encodeDictionaries } from '../../../cluster/dictionaries/dictionary-codec.js';
-import { decodeMap, encodeMap } from '../../../cluster/map/map-codec.js';
-import { decodeMembers, encodeMembers } from '../../../cluster/membership/member-codec.js';
-import type { Members } from '../../../cluster/membership/members.js';
-import { decodeUsers, encodeUsers } from '../../../cluster/users/user-codec.js';
-import { NO_USERS, type Users } from '../../../cluster/users/users.js';
+import { NO_DICTIONARIES, type Dictionaries } from '../../../core/cluster/dictionaries/dictionaries.js';
+import { decodeDictionaries, encodeDictionaries } from '../../../core/cluster/dictionaries/dictionary-codec.js';
+import { EMPTY_MAP, type ClusterMap } from '../../../core/cluster/map/cluster-map.js';
+import { decodeMap, encodeMap } from '../../../core/cluster/map/map-codec.js';
+import { decodeMembers, encodeMembers } from '../../../core/cluster/membership/member-codec.js';
+import type { Members } from '../../../core/cluster/membership/members.js';
+import { decodeUsers, encodeUsers } from '../../../core/cluster/users/user-codec.js';
+import { NO_USERS, type Users } from '../../../core/cluster/users/users.js';
 import { indexOfSnapshot, type SnapshotFile } from '../../data/snapshot-files.js';
 
 const FORMAT = 4;

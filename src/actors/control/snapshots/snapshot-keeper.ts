@@ -7,13 +7,13 @@
  */
 import { assert } from '../../../base/assert.js';
 import { errorFields, type Logger } from '../../../base/log.js';
-import type { ClusterMap } from '../../../cluster/map/cluster-map.js';
-import type { Dictionaries } from '../../../cluster/dictionaries/dictionaries.js';
-import type { Members } from '../../../cluster/membership/members.js';
-import type { Users } from '../../../cluster/users/users.js';
-import { entryBytes } from '../../../raft/entry-size.js';
-import type { RaftLog } from '../../../raft/log-store.js';
-import type { ConfState, Entry, Snapshot } from '../../../raft/types.js';
+import type { Dictionaries } from '../../../core/cluster/dictionaries/dictionaries.js';
+import type { ClusterMap } from '../../../core/cluster/map/cluster-map.js';
+import type { Members } from '../../../core/cluster/membership/members.js';
+import type { Users } from '../../../core/cluster/users/users.js';
+import { entryBytes } from '../../../core/raft/entry-size.js';
+import type { RaftLog } from '../../../core/raft/log-store.js';
+import type { ConfState, Entry, Snapshot } from '../../../core/raft/types.js';
 import type { SnapshotFile, SnapshotFiles } from '../../data/snapshot-files.js';
 import { decodeDescription, encodeDescription } from './snapshot-description.js';
 

@@ -1,5 +1,5 @@
 /**
- * Writes a node's journal (replication/journal-codec.ts). Everything that its partitions append in one event-loop
+ * Writes a node's journal (codecs/journal-codec.ts). Everything that its partitions append in one event-loop
  * iteration goes into one frame, and one flush is in progress at a time. With `always` the flush starts at the end of
  * the iteration, and with `everysec` one second after the first record. If many clients write concurrently and the
  * machine is overloaded, the next flush is delayed slightly: fewer, larger flushes leave more CPU time for requests.
@@ -10,17 +10,17 @@
  */
 import { ByteWriter } from '../../../base/byte-writer.js';
 import type { Incarnation } from '../../../base/ids.js';
+import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import {
   finishFrame,
   FRAME_HEAD_BYTES,
   type JournalIncarnation,
   type JournalRecord,
   writeRecord,
-} from '../../../replication/journal-codec.js';
-import type { ReadJournal } from '../../../replication/journal-replay.js';
-import type { LogEntry } from '../../../replication/messages.js';
-import type { LogJournal, PartitionLog } from '../../../replication/partition-log.js';
-import type { Scheduler } from '../../runtime/scheduler.js';
+} from '../../../core/replication/codecs/journal-codec.js';
+import type { ReadJournal } from '../../../core/replication/journal-replay.js';
+import type { LogEntry } from '../../../core/replication/messages.js';
+import type { LogJournal, PartitionLog } from '../../../core/replication/partition-log.js';
 import type { OutstandingWrite } from '../../runtime/flush-watchdog.js';
 import type { DiskRules, ValueDisk } from './value-disk.js';
 

@@ -1,10 +1,10 @@
 /** Tracks what the disk holds of one group: from which file on the journal covers it, and the image that is being written. */
-import type { Group } from '../../../cluster/map/cluster-map.js';
-import { type GroupImage, type ImageHead, nameOf } from '../../../replication/group-image.js';
-import type { GroupJournal } from '../../../replication/group-journal.js';
-import type { ImageCut } from '../../../replication/image-codec.js';
-import { type ImageHistory, NO_HISTORY, whyOutdated } from '../../../replication/image-history.js';
-import type { PartitionLog } from '../../../replication/partition-log.js';
+import type { Group } from '../../../core/cluster/map/cluster-map.js';
+import type { ImageCut } from '../../../core/replication/codecs/image-codec.js';
+import { type GroupImage, type ImageHead, nameOf } from '../../../core/replication/group-image.js';
+import type { GroupJournal } from '../../../core/replication/group-journal.js';
+import { type ImageHistory, NO_HISTORY, whyOutdated } from '../../../core/replication/image-history.js';
+import type { PartitionLog } from '../../../core/replication/partition-log.js';
 import type { Journal } from './journal.js';
 
 /** An image that has been taken but not yet renamed into place. */

@@ -2,7 +2,7 @@
  * The disk interface through which an ecc-mode node stores its journal and images. It is implemented by
  * disk/value-folder.ts and by a simulated disk.
  */
-import { DEFAULT_ECC_TIMINGS, overdueFlushMs } from '../../../cluster/leases/ecc-timings.js';
+import { DEFAULT_ECC_TIMINGS, overdueFlushMs } from '../../../core/cluster/leases/ecc-timings.js';
 
 /**
  * Every method resolves when its effect is flushed. Journal operations run in order, and so do the operations on one

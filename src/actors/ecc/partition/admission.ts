@@ -7,8 +7,8 @@
  * member that has not reported yet does not count as full: the write waits for it as it would for an acknowledgement.
  */
 import { DcacheError } from '../../../base/errors.js';
-import type { KeyWrite } from '../../../store/requests.js';
-import { costOfWrite, type WriteCost } from '../../../store/write-cost.js';
+import type { KeyWrite } from '../../../core/store/requests.js';
+import { costOfWrite, type WriteCost } from '../../../core/store/write-cost.js';
 import type { PrimaryPartition } from '../replica.js';
 
 /** How long a member's memory report counts as fresh. */

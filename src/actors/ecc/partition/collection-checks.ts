@@ -3,8 +3,8 @@
  * iteration. Most of its work is to verify each bucket against what was sealed and to check that none is lost, so for a
  * large collection that is done in the preceding iterations. Buckets written meanwhile need neither check.
  */
-import { ROOT_BUCKET } from '../../../store/hashes/bucket-tables.js';
-import { RECORD_HASH_HEAD } from '../../../store/segments/record.js';
+import { ROOT_BUCKET } from '../../../core/store/collections/bucket-tables.js';
+import { RECORD_HASH_HEAD } from '../../../core/store/segments/record.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { PrimaryPartition } from '../replica.js';
 import type { KeyedRequest } from './decisions.js';

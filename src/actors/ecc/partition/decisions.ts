@@ -1,10 +1,11 @@
 /** Executes requests against a partition's store, by the same rules as in raft mode (store/kv-decisions.ts). */
-import type { PreparedChange } from '../../../store/commands/change-hash.js';
-import { writeEdit } from '../../../store/hashes/hash-edits.js';
-import type { RequestOfType } from '../../../store/keyspace.js';
-import { KvDecisions } from '../../../store/kv-decisions.js';
-import type { ValueWrite } from '../../../store/log/logged-writes.js';
-import { NotedMisses } from '../../../store/noted-misses.js';
+import { writeEdit } from '../../../core/store/collections/hash-edits.js';
+import type { RequestOfType } from '../../../core/store/keyspace.js';
+import { KvDecisions } from '../../../core/store/kv-decisions.js';
+import type { ValueWrite } from '../../../core/store/log/logged-writes.js';
+import { NotedMisses } from '../../../core/store/noted-misses.js';
+import type { PreparedChange } from '../../../core/store/operations/change-hash.js';
+import { recordsNeeded } from '../../../core/store/records-needed.js';
 import type {
   KeyRequest,
   KeyWrite,
@@ -13,9 +14,8 @@ import type {
   ReadRequest,
   WriteReply,
   WriteRequest,
-} from '../../../store/requests.js';
-import { recordsNeeded } from '../../../store/records-needed.js';
-import type { FragmentRun } from '../../../store/segments/values.js';
+} from '../../../core/store/requests.js';
+import type { FragmentRun } from '../../../core/store/segments/values.js';
 import type { PrimaryPartition } from '../replica.js';
 
 /** Requests that name a key. */

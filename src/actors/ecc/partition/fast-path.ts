@@ -3,12 +3,12 @@
  * applies only if nothing has to be waited for: no degraded read, removal of an expired key or, for a read, commit or
  * invalidation.
  */
-import { encodeValues } from '../../../store/hashes/hash-answers.js';
-import { StoredHash } from '../../../store/hashes/stored-hash.js';
-import type { RequestOfType } from '../../../store/keyspace.js';
-import type { ReadKey } from '../../../store/overlay/overlay-key.js';
-import type { KeyReply, KvReply, ReadReply } from '../../../store/requests.js';
-import { type FastRequest, KeyNeeded, type LoneResult, type ScriptedTransaction } from '../../../store/scripts.js';
+import { encodeValues } from '../../../core/store/collections/hash-answers.js';
+import { StoredHash } from '../../../core/store/collections/stored-hash.js';
+import type { RequestOfType } from '../../../core/store/keyspace.js';
+import type { ReadKey } from '../../../core/store/overlay/overlay-key.js';
+import type { KeyReply, KvReply, ReadReply } from '../../../core/store/requests.js';
+import { type FastRequest, KeyNeeded, type LoneResult, type ScriptedTransaction } from '../../../core/store/scripts.js';
 import type { PartitionServiceDeps } from './partition-deps.js';
 
 /** A larger reply takes the slow path, which accounts for its memory. */

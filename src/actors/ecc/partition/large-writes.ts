@@ -10,14 +10,14 @@
 import { bytesEqual } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
-import type { PartitionClock } from '../../../store/log/log-clock.js';
-import type { ValueWrite } from '../../../store/log/logged-writes.js';
-import type { KeyWrite, KvRequest, PinnedValue, WriteReply } from '../../../store/requests.js';
-import { patchOf } from '../../../store/segments/patches.js';
-import type { FragmentRun } from '../../../store/segments/values.js';
+import type { Scheduler } from '../../../base/scheduling/scheduler.js';
+import type { PartitionClock } from '../../../core/store/log/log-clock.js';
+import type { ValueWrite } from '../../../core/store/log/logged-writes.js';
+import type { KeyWrite, KvRequest, PinnedValue, WriteReply } from '../../../core/store/requests.js';
+import { patchOf } from '../../../core/store/segments/patches.js';
+import type { FragmentRun } from '../../../core/store/segments/values.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { PieceSizes } from '../../data/piece-sizes.js';
-import type { Scheduler } from '../../runtime/scheduler.js';
 import type { PrimaryPartition } from '../replica.js';
 
 export interface LargeWritesDeps {

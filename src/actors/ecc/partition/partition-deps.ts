@@ -2,25 +2,25 @@
  * Defines the dependencies of the modules that serve one partition, and the interfaces between them
  * (partition-service.ts).
  */
-import type { Features } from '../../../compat/features.js';
 import type { DcacheError } from '../../../base/errors.js';
+import type { Features } from '../../../base/features.js';
 import type { Logger } from '../../../base/log.js';
-import type { Repacking } from '../../../store/segments/repacking.js';
-import type { KeyWrite, KvReply } from '../../../store/requests.js';
-import type { ScriptEngine } from '../../../store/scripts.js';
-import type { KeyEventBuffer } from '../../../store/watch/key-event-buffer.js';
-import type { KeyWatch } from '../../../store/watch/key-watch.js';
+import type { Scheduler } from '../../../base/scheduling/scheduler.js';
+import type { Slices } from '../../../base/scheduling/slices.js';
+import type { PartitionClock } from '../../../core/store/log/log-clock.js';
+import type { KeyWrite, KvReply } from '../../../core/store/requests.js';
+import type { ScriptEngine } from '../../../core/store/scripts.js';
+import type { Repacking } from '../../../core/store/segments/repacking.js';
+import type { KeyEventBuffer } from '../../../core/store/watch/key-event-buffer.js';
+import type { KeyWatch } from '../../../core/store/watch/key-watch.js';
+import type { NearHolds } from '../../../service/near/near-holds.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { PieceSizes } from '../../data/piece-sizes.js';
-import type { Scheduler } from '../../runtime/scheduler.js';
-import type { Slices } from '../../runtime/slices.js';
-import type { NearHolds } from './near-holds.js';
 import type { Rebuilder } from '../ports.js';
 import type { ReadConfirmation } from '../read-confirmation.js';
 import type { PrimaryPartition } from '../replica.js';
 import type { TransactionDeps } from '../transactions/transaction-deps.js';
 import type { Decisions } from './decisions.js';
-import type { PartitionClock } from '../../../store/log/log-clock.js';
 import type { RequestRecords } from './request-records.js';
 
 export interface PartitionServiceDeps {

@@ -2,13 +2,13 @@
  * Deletes the keys of one partition of which this node is primary. It uses a single log entry if all keys go
  * (docs/internals/replication.md, I23), and otherwise one chunk per event-loop iteration.
  */
-import { ALL_DATABASES } from '../../../store/databases.js';
-import { FIRST_TAG } from '../../../store/index/hash-index.js';
-import { removeKeys } from '../../../store/remove-keys.js';
+import { ALL_DATABASES } from '../../../core/store/databases.js';
+import { FIRST_TAG } from '../../../core/store/index/hash-index.js';
+import { removeKeys } from '../../../core/store/remove-keys.js';
 import type { PendingRequest } from '../../data/pending-request.js';
-import type { PartitionServiceDeps, Serving } from './partition-deps.js';
 import type { PrimaryPartition } from '../replica.js';
 import type { PartitionLocks } from '../transactions/partition-locks.js';
+import type { PartitionServiceDeps, Serving } from './partition-deps.js';
 
 /**
  * The keys that a chunked flush removes per entry. Chunks are used if other members do not support the flush entry, or

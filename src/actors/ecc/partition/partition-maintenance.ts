@@ -3,19 +3,19 @@
  * memory for this node and for members that are short of it. PartitionService owns it, and all changes to the partition
  * go through that service.
  */
-import type { Scheduler } from '../../runtime/scheduler.js';
-import type { PrimaryPartition } from '../replica.js';
 import { errorFields, type Logger } from '../../../base/log.js';
-import { repacked, type Repacking, storeRepacked } from '../../../store/segments/repacking.js';
+import type { Scheduler } from '../../../base/scheduling/scheduler.js';
+import type { PartitionClock } from '../../../core/store/log/log-clock.js';
 import {
   COMPACTED_GAP_SHARE,
   type ReliefTerms,
   toleratedDeadShare,
   type WantedSegment,
-} from '../../../store/reclaim/reclaim.js';
+} from '../../../core/store/reclaim/reclaim.js';
+import { repacked, type Repacking, storeRepacked } from '../../../core/store/segments/repacking.js';
 import type { SegmentRebuilder } from '../ports.js';
+import type { PrimaryPartition } from '../replica.js';
 import { StripeCompaction } from './stripe-compaction.js';
-import type { PartitionClock } from '../../../store/log/log-clock.js';
 
 /**
  * The budget of one step of expiry, cleaning or eviction after a lowered memory limit. It takes about a millisecond.

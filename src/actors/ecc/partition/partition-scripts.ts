@@ -3,10 +3,10 @@
  * same event-loop iteration (docs/internals/replication.md, I27).
  */
 import { bytesEqual } from '../../../base/bytes.js';
-import { slotOf } from '../../../cluster/slots.js';
-import type { ReadKey } from '../../../store/overlay/transaction-overlay.js';
-import { requestBytes } from '../../../store/request-sizes.js';
-import type { KeyRequest, KeyWrite, KvReply, KvRequest } from '../../../store/requests.js';
+import { slotOf } from '../../../core/cluster/slots.js';
+import type { ReadKey } from '../../../core/store/overlay/transaction-overlay.js';
+import { requestBytes } from '../../../core/store/request-sizes.js';
+import type { KeyRequest, KeyWrite, KvReply, KvRequest } from '../../../core/store/requests.js';
 import {
   type BuiltKeys,
   isLongScript,
@@ -17,8 +17,8 @@ import {
   noScripts,
   type ScriptAnswer,
   type ScriptedTransaction,
-} from '../../../store/scripts.js';
-import { KeyReserved } from '../../../store/watch/reservations.js';
+} from '../../../core/store/scripts.js';
+import { KeyReserved } from '../../../core/store/watch/reservations.js';
 import { LongScripts, tooManyChanges } from '../../data/long-scripts.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import { type ReservationWaits, waitedMsOf } from '../../data/reservation-waits.js';

@@ -3,9 +3,9 @@
  * may need several rounds, because a head names further records, and all must be readable at the same time.
  */
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
-import type { PageNeeds } from '../../../store/scan/page-needs.js';
-import type { RecordPart } from '../../../store/segments/decoded-record.js';
-import type { Location } from '../../../store/segments/layout.js';
+import type { PageNeeds } from '../../../core/store/scan/page-needs.js';
+import type { RecordPart } from '../../../core/store/segments/decoded-record.js';
+import type { Location } from '../../../core/store/segments/layout.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { RecordHold } from '../ports.js';
 

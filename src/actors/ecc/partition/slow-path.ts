@@ -6,12 +6,12 @@
 import { MalformedBytes } from '../../../base/byte-reader.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
-import { costOfPatches, patchRefusal } from '../../../store/commands/patch-cost.js';
-import { isWrite, type KeyWrite, type KvReply, type KvRequest } from '../../../store/requests.js';
-import { pageNeeds } from '../../../store/scan/page-needs.js';
-import type { ScanRequest } from '../../../store/scan/scan-page.js';
-import { isMessage, isScripted, type ScriptedTransaction } from '../../../store/scripts.js';
-import type { WriteCost } from '../../../store/write-cost.js';
+import { costOfPatches, patchRefusal } from '../../../core/store/operations/patch-cost.js';
+import { isWrite, type KeyWrite, type KvReply, type KvRequest } from '../../../core/store/requests.js';
+import { pageNeeds } from '../../../core/store/scan/page-needs.js';
+import type { ScanRequest } from '../../../core/store/scan/scan-page.js';
+import { isMessage, isScripted, type ScriptedTransaction } from '../../../core/store/scripts.js';
+import type { WriteCost } from '../../../core/store/write-cost.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import { PIECE_SIZES } from '../../data/piece-sizes.js';
 import { ReservationWaits } from '../../data/reservation-waits.js';

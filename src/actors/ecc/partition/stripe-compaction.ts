@@ -2,7 +2,7 @@
  * Decides when a primary compacts stripes although memory is not short (docs/internals/storage.md). New segments take the lowest free numbers, so
  * writes fill gaps for nothing: compaction is for the gaps that the current rate of writes leaves open.
  */
-import type { Scheduler } from '../../runtime/scheduler.js';
+import type { Scheduler } from '../../../base/scheduling/scheduler.js';
 import type { PrimaryPartition } from '../replica.js';
 
 const CHECK_INTERVAL_MS = 3_000;

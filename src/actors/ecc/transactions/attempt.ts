@@ -8,20 +8,20 @@ import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Metrics } from '../../../base/metrics.js';
 import { Prng } from '../../../base/prng.js';
-import { NO_EFFECTS } from '../../../store/log/effects.js';
-import { CLOCK_TOLERANCE_MS } from '../../../store/log/log-clock.js';
-import type { RemoteKeys } from '../../../store/overlay/overlay-key.js';
-import { requestBytes } from '../../../store/request-sizes.js';
-import type { KeyEvent, KeyRequest } from '../../../store/requests.js';
+import type { Scheduler } from '../../../base/scheduling/scheduler.js';
+import { NO_EFFECTS } from '../../../core/store/log/effects.js';
+import { CLOCK_TOLERANCE_MS } from '../../../core/store/log/log-clock.js';
+import type { RemoteKeys } from '../../../core/store/overlay/overlay-key.js';
+import { requestBytes } from '../../../core/store/request-sizes.js';
+import type { KeyEvent, KeyRequest } from '../../../core/store/requests.js';
 import {
   isLongScript,
   type ScriptAnswer,
   type ScriptedTransaction,
   type ScriptEngine,
-} from '../../../store/scripts.js';
+} from '../../../core/store/scripts.js';
 import { FetchedKeys, tooLarge } from '../../data/fetched-keys.js';
 import { readSnapshot } from '../../data/key-snapshots.js';
-import type { Scheduler } from '../../runtime/scheduler.js';
 import { Conflict } from '../../staged/key-source.js';
 import { replyForCoordinator, snapshotForCoordinator, writeForOwner } from './clock-skew.js';
 import type { DerivedKeys } from './derived-keys.js';

@@ -9,11 +9,11 @@ import { ByteWriter } from '../../../base/byte-writer.js';
 import { toLatin1 } from '../../../base/bytes.js';
 import { LargeMap } from '../../../base/large-map.js';
 import { ITEMS_PER_PIECE, type Paced } from '../../../base/paced.js';
-import { BATCH_NOTE_SIGN, type Note, type Notes } from '../../../replication/notes.js';
-import { ALL_DATABASES, databaseOf } from '../../../store/databases.js';
-import { NO_EFFECTS, readKeys, writeKeys } from '../../../store/log/effects.js';
-import { decodePiece } from '../../../store/staged/pieces.js';
-import { StagedBatch } from '../../../store/staged/staged-batch.js';
+import { BATCH_NOTE_SIGN, type Note, type Notes } from '../../../core/replication/notes.js';
+import { ALL_DATABASES, databaseOf } from '../../../core/store/databases.js';
+import { NO_EFFECTS, readKeys, writeKeys } from '../../../core/store/log/effects.js';
+import { decodePiece } from '../../../core/store/staged/pieces.js';
+import { StagedBatch } from '../../../core/store/staged/staged-batch.js';
 import type { Intent } from './records.js';
 
 export class BatchGrant {

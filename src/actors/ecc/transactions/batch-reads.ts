@@ -6,9 +6,9 @@
  */
 import { assert } from '../../../base/assert.js';
 import { LIMITS } from '../../../base/limits.js';
-import type { GetRequest, KeyRequest, ReadReply } from '../../../store/requests.js';
-import type { ScriptedTransaction } from '../../../store/scripts.js';
-import { areComplete, NO_INVALIDATIONS } from '../../../store/watch/invalidations.js';
+import type { GetRequest, KeyRequest, ReadReply } from '../../../core/store/requests.js';
+import type { ScriptedTransaction } from '../../../core/store/scripts.js';
+import { areComplete, NO_INVALIDATIONS } from '../../../core/store/watch/invalidations.js';
 import {
   type KeySnapshot,
   snapshotOf,

@@ -2,10 +2,10 @@
  * Converts the expiry times of keys and hash fields, so that a TTL keeps its length between nodes whose clocks differ
  * (I43 e). `skewMs` is how far the owner's clock is ahead of the coordinator's.
  */
-import { encodeFields, type Field, fieldsIn } from '../../../store/hashes/fields.js';
-import { encodeNamedFields, namedFieldsIn, pageIn, pageOf } from '../../../store/hashes/hash-answers.js';
-import type { GetRequest, KeyRequest } from '../../../store/requests.js';
-import type { StoredKey } from '../../../store/staged/plan-batch.js';
+import { encodeFields, type Field, fieldsIn } from '../../../core/store/collections/fields.js';
+import { encodeNamedFields, namedFieldsIn, pageIn, pageOf } from '../../../core/store/collections/hash-answers.js';
+import type { GetRequest, KeyRequest } from '../../../core/store/requests.js';
+import type { StoredKey } from '../../../core/store/staged/plan-batch.js';
 import type { KeySnapshot } from '../../data/key-snapshots.js';
 
 export function writeForOwner(write: KeyRequest, skewMs: number): KeyRequest {

@@ -5,10 +5,17 @@
 import { ByteReader } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { ByteSlab, fromLatin1, toLatin1 } from '../../../base/bytes.js';
-import { type Effects, readEffects, readKeys, readOneOf, writeEffects, writeKeys } from '../../../store/log/effects.js';
-import type { KeyRequest, KvRequest } from '../../../store/requests.js';
-import { isMessage, isScripted, MESSAGE_SIGN, type ScriptedTransaction } from '../../../store/scripts.js';
-import { type PlannedPiece, readPlannedPiece, writePlannedPiece } from '../../../store/staged/pieces.js';
+import {
+  type Effects,
+  readEffects,
+  readKeys,
+  readOneOf,
+  writeEffects,
+  writeKeys,
+} from '../../../core/store/log/effects.js';
+import type { KeyRequest, KvRequest } from '../../../core/store/requests.js';
+import { isMessage, isScripted, MESSAGE_SIGN, type ScriptedTransaction } from '../../../core/store/scripts.js';
+import { type PlannedPiece, readPlannedPiece, writePlannedPiece } from '../../../core/store/staged/pieces.js';
 
 /** `mark` only notes the state of keys. `read` also excludes writers, and `write` excludes every other request. */
 const MODES = ['mark', 'read', 'write'] as const;

@@ -1,10 +1,10 @@
 /** Decides which requests of a partition wait for the locks of cross-partition transactions, and which take them away. */
 import { LIMITS } from '../../../base/limits.js';
 import type { Paced } from '../../../base/paced.js';
-import { isBatchNote } from '../../../replication/notes.js';
-import { ALL_DATABASES, databaseOf } from '../../../store/databases.js';
-import { isWrite, type KeyRequest, type KvRequest } from '../../../store/requests.js';
-import { isScripted } from '../../../store/scripts.js';
+import { isBatchNote } from '../../../core/replication/notes.js';
+import { ALL_DATABASES, databaseOf } from '../../../core/store/databases.js';
+import { isWrite, type KeyRequest, type KvRequest } from '../../../core/store/requests.js';
+import { isScripted } from '../../../core/store/scripts.js';
 import { keyLocked, type PendingRequest } from '../../data/pending-request.js';
 import type { PartitionServiceDeps } from '../partition/partition-deps.js';
 import { inheritedBatches } from './batch-grant.js';

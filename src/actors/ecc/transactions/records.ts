@@ -14,9 +14,9 @@ import {
   readKeys,
   writeEffects,
   writeKeys,
-} from '../../../store/log/effects.js';
-import type { KeyRequest, SeenKey } from '../../../store/requests.js';
-import { restoreTtl, SuspendedTtls, suspendTtl } from '../../../store/staged/suspended-ttls.js';
+} from '../../../core/store/log/effects.js';
+import type { KeyRequest, SeenKey } from '../../../core/store/requests.js';
+import { restoreTtl, SuspendedTtls, suspendTtl } from '../../../core/store/staged/suspended-ttls.js';
 
 export interface Intent {
   readonly type: 'intent';

@@ -3,7 +3,7 @@
  * participant has made it durable. As a participant, it asks the home partition about each grant that has been idle.
  */
 import { DcacheError } from '../../../base/errors.js';
-import { isBatchNote } from '../../../replication/notes.js';
+import { isBatchNote } from '../../../core/replication/notes.js';
 import type { PartitionServiceDeps, Serving } from '../partition/partition-deps.js';
 import type { Grant } from './lock-table.js';
 import { NO_TOKEN, requestWith, type Response, type Token } from './messages.js';

@@ -1,9 +1,9 @@
 /** Defines what cross-partition transactions need from the node, and sends their messages. */
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
 import type { Metrics } from '../../../base/metrics.js';
-import type { KeyWrite, KvReply, KvRequest } from '../../../store/requests.js';
-import type { ScriptedTransaction } from '../../../store/scripts.js';
-import type { WriteCost } from '../../../store/write-cost.js';
+import type { KeyWrite, KvReply, KvRequest } from '../../../core/store/requests.js';
+import type { ScriptedTransaction } from '../../../core/store/scripts.js';
+import type { WriteCost } from '../../../core/store/write-cost.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { TransactionGate } from '../../data/transaction-gate.js';
 import type { WorkingMemory } from '../../data/working-memory.js';

@@ -1,4 +1,4 @@
-/** Describes the chart of a figure as plain data, which the page's script draws (src/page/report.ts). */
+/** Describes the chart of a figure as plain data, which the page's script draws (src/web/report.ts). */
 
 export type Chart = LineChart | RowChart;
 

@@ -1,12 +1,12 @@
 /**
  * Renders reports as one self-contained HTML page. It loads nothing and runs only the script that draws the plots
- * (src/page/report.ts).
+ * (src/web/report.ts).
  */
-import { pageFile } from '../../../http/page-file.js';
 import { amount } from '../../../base/amounts.js';
+import { pageFile } from '../../../net/http/page-file.js';
 import type { CompareReport } from '../compare-report.js';
-import type { BenchReport } from '../read-report.js';
 import { COMPARE_SCHEMA } from '../compare-report.js';
+import type { BenchReport } from '../read-report.js';
 import { RUN_SCHEMA, type RunReport } from '../run-report.js';
 import { comparisonFigures, renderComparison } from './compare-figures.js';
 import { cpuFigure } from './cpu-figure.js';

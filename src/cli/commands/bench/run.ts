@@ -4,14 +4,14 @@ import { resolveShape, type ClusterShape } from '../../../bench/cluster/shape.js
 import type { RunReport } from '../../../bench/report/run-report.js';
 import type { RunPlan } from '../../../bench/run/run-benchmark.js';
 import { describeStep, planFaults, type FaultStep } from '../../../bench/workload/fault-schedule.js';
-import type { ClientCredentials } from '../../../security/client-dialer.js';
-import { credentialsOf } from '../../flags/credentials.js';
+import type { ClientCredentials } from '../../../net/security/client-dialer.js';
 import { BaseCommand, connectionFlags, parseDuration, splitEndpoints } from '../../base-command.js';
 import { clientsFlag, loadOf, workloadFlags, workloadOf } from '../../flags/bench-flags.js';
-import { runTables } from '../../tables/bench-tables.js';
+import { credentialsOf } from '../../flags/credentials.js';
 import { codeFlags } from '../../flags/node-flags.js';
-import { progressMaker, type Progress } from '../../output/progress.js';
 import { checkOutput, replaceFiles } from '../../output/output-file.js';
+import { progressMaker, type Progress } from '../../output/progress.js';
+import { runTables } from '../../tables/bench-tables.js';
 
 const DEFAULT_WINDOW_MS = 1_000;
 const MIN_WINDOW_MS = 100;

@@ -1,10 +1,10 @@
 import { Args } from '@oclif/core';
-import { addNode } from '../../../grpc/cluster-client.js';
+import { addNode } from '../../../net/grpc/cluster-client.js';
+import { aboutHost } from '../../../service/reports/status/start-command.js';
 import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
-import { fetchReport } from '../../report-source.js';
-import { aboutHost } from '../../../reports/status/start-command.js';
 import { joinCommand } from '../../hints/start-command.js';
+import { fetchReport } from '../../report-source.js';
 
 export default class ClusterAdd extends BaseCommand {
   static override summary = 'Allow a new node to join the cluster';

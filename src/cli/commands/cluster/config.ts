@@ -1,8 +1,8 @@
 import { Args, Flags } from '@oclif/core';
 import { DcacheError } from '../../../base/errors.js';
-import { changeSettings } from '../../../grpc/cluster-client.js';
-import { summarizeSettings } from '../../../reports/status/settings.js';
+import { changeSettings } from '../../../net/grpc/cluster-client.js';
 import { LIVE_SETTINGS } from '../../../service/live-settings.js';
+import { summarizeSettings } from '../../../service/reports/status/settings.js';
 import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { fetchCaughtUpReport } from '../../report-source.js';

@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Args } from '@oclif/core';
-import { setPersist } from '../../../grpc/cluster-client.js';
 import { DcacheError } from '../../../base/errors.js';
-import { PERSIST_CHOICE } from '../../../cluster/membership/members.js';
-import type { ClusterReport } from '../../../reports/cluster-report.js';
-import { diskProblems } from '../../../reports/status/sentences.js';
+import { PERSIST_CHOICE } from '../../../core/cluster/membership/members.js';
+import { setPersist } from '../../../net/grpc/cluster-client.js';
+import type { ClusterReport } from '../../../service/reports/cluster-report.js';
+import { diskProblems } from '../../../service/reports/status/sentences.js';
 import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { fetchReport } from '../../report-source.js';

@@ -1,23 +1,23 @@
 import { Flags } from '@oclif/core';
-import { acknowledgeLosses, addNode } from '../../../grpc/cluster-client.js';
 import { presentTime } from '../../../base/amounts.js';
 import { EXIT_DATA, EXIT_OK, EXIT_UNAVAILABLE } from '../../../base/errors.js';
-import { removedHolders } from '../../../cluster/redundancy.js';
-import type { ClusterReport } from '../../../reports/cluster-report.js';
-import { describeExplanation } from '../../../reports/status/explanation.js';
-import { describeEvent, type RecoveryEvent } from '../../../reports/status/recovery-events.js';
-import { summary } from '../../../reports/status/sentences.js';
+import { removedHolders } from '../../../core/cluster/redundancy.js';
+import { acknowledgeLosses, addNode } from '../../../net/grpc/cluster-client.js';
+import { handleInterrupt } from '../../../platform/system/stop-signals.js';
+import type { ClusterReport } from '../../../service/reports/cluster-report.js';
+import { describeExplanation } from '../../../service/reports/status/explanation.js';
+import { describeEvent, type RecoveryEvent } from '../../../service/reports/status/recovery-events.js';
+import { summary } from '../../../service/reports/status/sentences.js';
 import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags, parseDuration, type Connection } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
+import { reaching } from '../../hints/connection-hints.js';
+import { joinCommand } from '../../hints/start-command.js';
 import { acceptDataLoss, type AcceptLossDeps, confirmWithOperator } from '../../recover/accept-loss.js';
 import { RecoveryScreen } from '../../recover/recovery-screen.js';
 import { type RecoveryWatch, type Verdict } from '../../recover/recovery-watch.js';
 import { watchRecovery } from '../../recover/watch-recovery.js';
-import { reaching } from '../../hints/connection-hints.js';
 import { reportSource, type ReportSource } from '../../report-source.js';
-import { joinCommand } from '../../hints/start-command.js';
-import { handleInterrupt } from '../../../system/stop-signals.js';
 
 const EXIT_CODES: Readonly<Record<Verdict, number>> = {
   whole: EXIT_OK,

@@ -1,13 +1,13 @@
 import { Args, Flags } from '@oclif/core';
 import { DcacheError } from '../../../base/errors.js';
-import type { ClusterReport } from '../../../reports/cluster-report.js';
-import { removeNode } from '../../../grpc/cluster-client.js';
+import { removeNode } from '../../../net/grpc/cluster-client.js';
+import type { ClusterReport } from '../../../service/reports/cluster-report.js';
+import { faultToleranceOf, serviceStateOf } from '../../../service/reports/status/cluster-state.js';
+import { additionalWorkers, machineOf } from '../../../service/reports/status/machines.js';
+import { successorsOf, partOf, placesLeft, takersOf } from '../../../service/reports/status/node-positions.js';
 import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags, type Connection } from '../../base-command.js';
 import { reportSource, type ReportSource } from '../../report-source.js';
-import { faultToleranceOf, serviceStateOf } from '../../../reports/status/cluster-state.js';
-import { additionalWorkers, machineOf } from '../../../reports/status/machines.js';
-import { successorsOf, partOf, placesLeft, takersOf } from '../../../reports/status/node-places.js';
 
 export default class ClusterRemove extends BaseCommand {
   static override summary = 'Remove a node from the cluster permanently';

@@ -1,7 +1,7 @@
 import { asDcacheError, EXIT_DATA, EXIT_UNAVAILABLE } from '../../../base/errors.js';
-import { isBack } from '../../../cluster/redundancy.js';
-import { scrubNode } from '../../../grpc/scrub-client.js';
-import type { NodeReport } from '../../../reports/cluster-report.js';
+import { isBack } from '../../../core/cluster/redundancy.js';
+import { scrubNode } from '../../../net/grpc/scrub-client.js';
+import type { NodeReport } from '../../../service/reports/cluster-report.js';
 import type { ScrubProgress } from '../../../service/scrub-run.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { dialerOf } from '../../flags/credentials.js';

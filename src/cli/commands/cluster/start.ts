@@ -1,13 +1,13 @@
 import { Flags } from '@oclif/core';
-import { resolveDataDir } from '../../../node/data-dir.js';
-import { defaultClusterFolder } from '../../../cluster/default-layout.js';
-import { basePortOf } from '../../../node/config.js';
+import { EXIT_DATA } from '../../../base/errors.js';
+import { defaultClusterFolder } from '../../../core/cluster/default-layout.js';
+import { basePortOf } from '../../../node/config/config.js';
+import { resolveDataDir } from '../../../node/config/data-dir.js';
+import { standardWriter } from '../../../platform/system/line-writer.js';
 import { BaseCommand } from '../../base-command.js';
+import { reportServerFailure } from '../../failure.js';
 import { shapeFlags, sharedNodeArguments, sharedNodeFlags } from '../../flags/node-flags.js';
 import { runLocalCluster } from '../../nodes/local-cluster.js';
-import { reportServerFailure } from '../../failure.js';
-import { EXIT_DATA } from '../../../base/errors.js';
-import { standardWriter } from '../../../system/line-writer.js';
 
 export default class ClusterStart extends BaseCommand {
   static override summary = 'Start a local cluster and run it in the foreground';

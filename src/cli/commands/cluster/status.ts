@@ -1,14 +1,14 @@
 import { Flags } from '@oclif/core';
 import { asDcacheError, EXIT_DATA, EXIT_NEGATIVE, EXIT_OK, EXIT_UNAVAILABLE } from '../../../base/errors.js';
-import type { ClusterReport } from '../../../reports/cluster-report.js';
+import { handleInterrupt } from '../../../platform/system/stop-signals.js';
+import type { ClusterReport } from '../../../service/reports/cluster-report.js';
+import { faultToleranceOf, reportsLoss } from '../../../service/reports/status/cluster-state.js';
+import { healthOf } from '../../../service/reports/status/health.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
-import { isStdoutClosed, terminalWidth } from '../../output/output.js';
 import { reaching } from '../../hints/connection-hints.js';
+import { isStdoutClosed, terminalWidth } from '../../output/output.js';
 import { reportSource, type ReportSource } from '../../report-source.js';
-import { faultToleranceOf, reportsLoss } from '../../../reports/status/cluster-state.js';
-import { healthOf } from '../../../reports/status/health.js';
 import { statusTable } from '../../tables/status-table.js';
-import { handleInterrupt } from '../../../system/stop-signals.js';
 
 const CHECK_CODES = { HEALTHY: EXIT_OK, DEGRADED: EXIT_NEGATIVE, UNAVAILABLE: EXIT_UNAVAILABLE } as const;
 const WATCH_MS = 1_000;

@@ -1,5 +1,5 @@
-import { stopCluster } from '../../../grpc/cluster-client.js';
 import { DcacheError } from '../../../base/errors.js';
+import { stopCluster } from '../../../net/grpc/cluster-client.js';
 import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { fetchReport } from '../../report-source.js';

@@ -5,11 +5,11 @@ import { countDatabases, scanDatabases } from '../../../client/databases.js';
 import type { ItemOrHash } from '../../../client/hashes.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
 import { patternHint, prefixArg } from '../../flags/kv-flags.js';
-import { OutputFile } from '../../output/output-file.js';
 import { isStdoutClosed, writeStdout } from '../../output/output.js';
+import { OutputFile } from '../../output/output-file.js';
 import { startProgress } from '../../output/progress.js';
-import { writeJsonLine } from '../../records/record.js';
-import { dumpMarks } from '../../records/trailer.js';
+import { writeJsonLine } from '../../transfer/records/record.js';
+import { dumpMarks } from '../../transfer/records/trailer.js';
 
 /** Buffered lines are written once they reach this many characters. */
 const WRITE_CHARACTERS = 64 * 1024;

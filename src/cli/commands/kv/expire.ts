@@ -1,6 +1,6 @@
 import { Args, Flags } from '@oclif/core';
 import { typedKey } from '../../../base/bytes.js';
-import { LIFETIME_CONDITIONS } from '../../../store/requests.js';
+import { LIFETIME_CONDITIONS } from '../../../core/store/requests.js';
 import { BaseCommand, connectionFlags, parseTime, withClient } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
 import { keyArg } from '../../flags/kv-flags.js';

@@ -1,12 +1,12 @@
 import { Flags } from '@oclif/core';
 import { presentKey, presentLine, presentValue, typedKey } from '../../../base/bytes.js';
 import { scanWithHashes } from '../../../client/hashes.js';
-import type { Collection } from '../../../store/collection.js';
-import type { Field } from '../../../store/hashes/fields.js';
+import type { Collection } from '../../../core/store/collection.js';
+import type { Field } from '../../../core/store/collections/fields.js';
 import { BaseCommand, connectionFlags, withClient } from '../../base-command.js';
 import { patternHint, prefixArg } from '../../flags/kv-flags.js';
 import { isStdoutClosed } from '../../output/output.js';
-import { presentCollection } from '../../records/collections.js';
+import { presentCollection } from '../../transfer/records/collections.js';
 
 export default class KvScan extends BaseCommand {
   static override summary = 'List keys, with --values also their values';

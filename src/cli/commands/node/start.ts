@@ -1,13 +1,13 @@
 import { EXIT_RESTART } from '../../../base/errors.js';
+import { standardWriter } from '../../../platform/system/line-writer.js';
 import { BaseCommand } from '../../base-command.js';
 import { asFailure, exitCodeOf, reportServerFailure } from '../../failure.js';
 import { nodeFlags, nodeOptions } from '../../flags/node-flags.js';
-import { jsonReporter, type NodeReporter } from '../../nodes/node-reporter.js';
 import { reaching } from '../../hints/connection-hints.js';
-import { runNode } from '../../nodes/run-node.js';
+import { jsonReporter, type NodeReporter } from '../../nodes/node-reporter.js';
 import { runMachine } from '../../nodes/run-machine.js';
+import { runNode } from '../../nodes/run-node.js';
 import { withWorkerOptions } from '../../nodes/worker-channel.js';
-import { standardWriter } from '../../../system/line-writer.js';
 
 export default class NodeStart extends BaseCommand {
   static override summary = 'Start a node and run it in the foreground';

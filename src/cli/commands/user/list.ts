@@ -1,4 +1,4 @@
-import { listUsers } from '../../../grpc/cluster-client.js';
+import { listUsers } from '../../../net/grpc/cluster-client.js';
 import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { NO_USERS_YET, typedChannels, typedPrefixes, userTable } from '../../users/user-tables.js';

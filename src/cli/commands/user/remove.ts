@@ -1,5 +1,5 @@
 import { Args } from '@oclif/core';
-import { listUsers, removeUser } from '../../../grpc/cluster-client.js';
+import { listUsers, removeUser } from '../../../net/grpc/cluster-client.js';
 import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { anonymousAccessNote } from '../../users/user-tables.js';

@@ -1,13 +1,13 @@
 import { Args, Flags } from '@oclif/core';
-import { listUsers, setUser } from '../../../grpc/cluster-client.js';
 import { typedKey } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
-import { ROLES } from '../../../cluster/users/users.js';
+import { ROLES } from '../../../core/cluster/users/users.js';
+import { listUsers, setUser } from '../../../net/grpc/cluster-client.js';
 import type { UserReport, UserSetting } from '../../../service/cluster-admin.js';
 import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
-import { previewUserChange } from '../../users/preview-change.js';
 import { passwordOfFile, typedPassword } from '../../users/new-password.js';
+import { previewUserChange } from '../../users/preview-change.js';
 import { anonymousAccessNote, typedChannels, typedPrefixes, describePermissions } from '../../users/user-tables.js';
 
 export default class UserSet extends BaseCommand {

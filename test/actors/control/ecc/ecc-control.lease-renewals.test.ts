@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { LeaseRenewals } from '../../../../src/actors/control/ecc/ecc-control.js';
 import type { Incarnation } from '../../../../src/base/ids.js';
-import type { HeartbeatReply } from '../../../../src/cluster/leases/heartbeat.js';
+import type { HeartbeatReply } from '../../../../src/core/cluster/leases/heartbeat.js';
 
 const RENEWAL: HeartbeatReply = {
   incarnation: 7 as Incarnation,

@@ -1,9 +1,13 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { snapshotName } from '../../../../src/actors/data/snapshot-files.js';
 import { asDcacheError } from '../../../../src/base/errors.js';
-import { sameMember, type Group } from '../../../../src/cluster/map/cluster-map.js';
-import { DEFAULT_ECC_TIMINGS, quietAfterElectionMs, withDrift } from '../../../../src/cluster/leases/ecc-timings.js';
-import type { GroupEpoch } from '../../../../src/cluster/leases/heartbeat.js';
+import {
+  DEFAULT_ECC_TIMINGS,
+  quietAfterElectionMs,
+  withDrift,
+} from '../../../../src/core/cluster/leases/ecc-timings.js';
+import type { GroupEpoch } from '../../../../src/core/cluster/leases/heartbeat.js';
+import { sameMember, type Group } from '../../../../src/core/cluster/map/cluster-map.js';
 import { EccCluster, type EccNode } from '../ecc-cluster.js';
 
 const { heartbeatMs, leaseMs, linkTimeoutMs, minElectionTimeoutMs } = DEFAULT_ECC_TIMINGS;

@@ -2,16 +2,16 @@ import type { Incarnation } from '../../../../src/base/ids.js';
 import { beforeEach, expect, test } from 'vitest';
 import { HeartbeatSender } from '../../../../src/actors/control/ecc/heartbeat-sender.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
-import { DEFAULT_ECC_TIMINGS } from '../../../../src/cluster/leases/ecc-timings.js';
+import { DEFAULT_ECC_TIMINGS } from '../../../../src/core/cluster/leases/ecc-timings.js';
 import {
   EMPTY_REPORT,
   type GroupEpoch,
   type UnavailableGroup,
   type Heartbeat,
   type HeartbeatReply,
-} from '../../../../src/cluster/leases/heartbeat.js';
-import type { LeaseGrant } from '../../../../src/cluster/leases/lease-holder.js';
-import { incarnationOf } from '../../../cluster/some-maps.js';
+} from '../../../../src/core/cluster/leases/heartbeat.js';
+import type { LeaseGrant } from '../../../../src/core/cluster/leases/lease-holder.js';
+import { incarnationOf } from '../../../core/cluster/some-maps.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
 
 const { heartbeatMs, leaseMs } = DEFAULT_ECC_TIMINGS;

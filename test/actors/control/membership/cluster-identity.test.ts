@@ -1,10 +1,10 @@
 import { beforeEach, expect, test } from 'vitest';
 import { ClusterIdentity } from '../../../../src/actors/control/membership/cluster-identity.js';
 import type { RaftId } from '../../../../src/base/ids.js';
-import { encodeMemberCommand } from '../../../../src/cluster/membership/member-codec.js';
-import type { Entry } from '../../../../src/raft/types.js';
-import { CLUSTER, member, OTHER_CLUSTER, nodeIdentity } from '../../../cluster/some-members.js';
-import { MemoryRaftLog } from '../../../raft/memory-raft-log.js';
+import { encodeMemberCommand } from '../../../../src/core/cluster/membership/member-codec.js';
+import type { Entry } from '../../../../src/core/raft/types.js';
+import { CLUSTER, member, OTHER_CLUSTER, nodeIdentity } from '../../../core/cluster/some-members.js';
+import { MemoryRaftLog } from '../../../core/raft/memory-raft-log.js';
 
 const self = nodeIdentity('n1');
 const founding = (index: number, clusterId = CLUSTER): Entry => {

@@ -5,8 +5,8 @@ import type { JoinAnswer, PeerTransport } from '../../../../src/actors/control/p
 import { DcacheError, UnsafeAddress } from '../../../../src/base/errors.js';
 import type { RaftId } from '../../../../src/base/ids.js';
 import { Prng } from '../../../../src/base/prng.js';
-import type { NodeIdentity } from '../../../../src/cluster/membership/node-identity.js';
-import { CLUSTER, nodeIdentity, THREE } from '../../../cluster/some-members.js';
+import type { NodeIdentity } from '../../../../src/core/cluster/membership/node-identity.js';
+import { CLUSTER, nodeIdentity, THREE } from '../../../core/cluster/some-members.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
 
 const ADMITTED: JoinAnswer = { type: 'admitted', raftId: 4 as RaftId, clusterId: CLUSTER, founders: [1, 2, 3] };

@@ -4,8 +4,8 @@ import type { JoinAnswer } from '../../../../src/actors/control/ports.js';
 import { DcacheError } from '../../../../src/base/errors.js';
 import type { RaftId } from '../../../../src/base/ids.js';
 import { LIMITS } from '../../../../src/base/limits.js';
-import type { NodeIdentity } from '../../../../src/cluster/membership/node-identity.js';
-import { CLUSTER, nodeIdentity } from '../../../cluster/some-members.js';
+import type { NodeIdentity } from '../../../../src/core/cluster/membership/node-identity.js';
+import { CLUSTER, nodeIdentity } from '../../../core/cluster/some-members.js';
 
 const asking = nodeIdentity('n4', { controlAddress: '10.0.0.4:7204', raftId: 0 });
 const later = { ...asking, incarnation: asking.incarnation + 1 };

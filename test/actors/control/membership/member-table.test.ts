@@ -1,9 +1,9 @@
 import { beforeEach, expect, test } from 'vitest';
 import { MemberTable } from '../../../../src/actors/control/membership/member-table.js';
 import { PeerBook } from '../../../../src/actors/control/membership/peer-gate.js';
-import { encodeMemberCommand } from '../../../../src/cluster/membership/member-codec.js';
-import type { MemberCommand } from '../../../../src/cluster/membership/members.js';
-import { CLUSTER, member, OTHER_CLUSTER, nodeIdentity, THREE } from '../../../cluster/some-members.js';
+import { encodeMemberCommand } from '../../../../src/core/cluster/membership/member-codec.js';
+import type { MemberCommand } from '../../../../src/core/cluster/membership/members.js';
+import { CLUSTER, member, OTHER_CLUSTER, nodeIdentity, THREE } from '../../../core/cluster/some-members.js';
 
 let members: MemberTable;
 let book: PeerBook;

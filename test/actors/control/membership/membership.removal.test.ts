@@ -1,6 +1,6 @@
 /** Tests a leader change between the membership changes that remove the workers of a machine. */
 import { expect, test } from 'vitest';
-import { nodeIdentity } from '../../../cluster/some-members.js';
+import { nodeIdentity } from '../../../core/cluster/some-members.js';
 import { LoneLeader } from '../lone-leader.js';
 
 test('a removal that loses its leader after one worker keeps the machine a member, and can be repeated', async () => {

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { CLUSTER, member, nodeIdentity } from '../../../cluster/some-members.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../../src/cluster/cluster-version.js';
-import type { NodeIdentity } from '../../../../src/cluster/membership/node-identity.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
+import type { NodeIdentity } from '../../../../src/core/cluster/membership/node-identity.js';
+import { CLUSTER, member, nodeIdentity } from '../../../core/cluster/some-members.js';
 import { LoneLeader } from '../lone-leader.js';
 
 let node: LoneLeader;

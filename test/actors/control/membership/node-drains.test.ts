@@ -1,10 +1,10 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { NodeDrains } from '../../../../src/actors/control/membership/node-drains.js';
-import { NodeObserver, type NodeObserverDeps } from '../../../../src/cluster/map/node-observer.js';
-import type { ClusterMap } from '../../../../src/cluster/map/cluster-map.js';
-import { mayTakeShards } from '../../../../src/cluster/placement/shard-counts.js';
-import { applyAll, incarnationOf, incarnations, newMap, nodes } from '../../../cluster/some-maps.js';
-import { heartbeatOf, TIMINGS } from '../../../cluster/some-observations.js';
+import type { ClusterMap } from '../../../../src/core/cluster/map/cluster-map.js';
+import { NodeObserver, type NodeObserverDeps } from '../../../../src/core/cluster/map/node-observer.js';
+import { mayTakeShards } from '../../../../src/core/cluster/placement/shard-counts.js';
+import { applyAll, incarnationOf, incarnations, newMap, nodes } from '../../../core/cluster/some-maps.js';
+import { heartbeatOf, TIMINGS } from '../../../core/cluster/some-observations.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
 
 const MAP = newMap(3, 2);

@@ -2,8 +2,8 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { MemberTable } from '../../../../src/actors/control/membership/member-table.js';
 import { PeerGate } from '../../../../src/actors/control/membership/peer-gate.js';
 import type { NodeId } from '../../../../src/base/ids.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../../src/cluster/cluster-version.js';
-import { PEER_PROTOCOL, type NodeIdentity } from '../../../../src/cluster/membership/node-identity.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
+import { PEER_PROTOCOL, type NodeIdentity } from '../../../../src/core/cluster/membership/node-identity.js';
 
 const CLUSTER = '0123456789abcdef0123456789abcdef';
 

@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from 'vitest';
 import { CommitNotices } from '../../../../src/actors/control/raft/commit-notices.js';
-import type { AppendMessage, PeerMessage } from '../../../../src/raft/messages.js';
+import type { AppendMessage, PeerMessage } from '../../../../src/core/raft/messages.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
 
 const LONG_MS = 20;

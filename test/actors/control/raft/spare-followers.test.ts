@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { beforeEach, expect, test } from 'vitest';
 import { SpareFollowers, SPELL_MS } from '../../../../src/actors/control/raft/spare-followers.js';
-import type { PeerMessage } from '../../../../src/raft/messages.js';
+import type { PeerMessage } from '../../../../src/core/raft/messages.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
 
 const term = 2;

@@ -2,13 +2,13 @@ import { expect, test } from 'vitest';
 import { decodeDescription, encodeDescription } from '../../../../src/actors/control/snapshots/snapshot-description.js';
 import { snapshotName } from '../../../../src/actors/data/snapshot-files.js';
 import { MalformedBytes } from '../../../../src/base/byte-reader.js';
-import { EMPTY_MAP } from '../../../../src/cluster/map/cluster-map.js';
-import { NO_DICTIONARIES } from '../../../../src/cluster/dictionaries/dictionaries.js';
-import { encodeMap } from '../../../../src/cluster/map/map-codec.js';
-import { NO_MEMBERS } from '../../../../src/cluster/membership/members.js';
-import { NO_USERS } from '../../../../src/cluster/users/users.js';
-import { newMap } from '../../../cluster/some-maps.js';
-import { user } from '../../../cluster/some-users.js';
+import { NO_DICTIONARIES } from '../../../../src/core/cluster/dictionaries/dictionaries.js';
+import { EMPTY_MAP } from '../../../../src/core/cluster/map/cluster-map.js';
+import { encodeMap } from '../../../../src/core/cluster/map/map-codec.js';
+import { NO_MEMBERS } from '../../../../src/core/cluster/membership/members.js';
+import { NO_USERS } from '../../../../src/core/cluster/users/users.js';
+import { newMap } from '../../../core/cluster/some-maps.js';
+import { user } from '../../../core/cluster/some-users.js';
 
 const description = {
   file: { name: snapshotName(12, 3, 0xffffffff), bytes: 4096, checksum: 0xffffffff },

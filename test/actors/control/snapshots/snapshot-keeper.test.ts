@@ -1,16 +1,16 @@
 import { beforeEach, expect, test } from 'vitest';
-import { SnapshotKeeper } from '../../../../src/actors/control/snapshots/snapshot-keeper.js';
 import { decodeDescription, encodeDescription } from '../../../../src/actors/control/snapshots/snapshot-description.js';
+import { SnapshotKeeper } from '../../../../src/actors/control/snapshots/snapshot-keeper.js';
 import type { SnapshotFile } from '../../../../src/actors/data/snapshot-files.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
-import { NO_DICTIONARIES } from '../../../../src/cluster/dictionaries/dictionaries.js';
-import { EMPTY_MAP } from '../../../../src/cluster/map/cluster-map.js';
-import { NO_MEMBERS, type Members } from '../../../../src/cluster/membership/members.js';
-import { NO_USERS } from '../../../../src/cluster/users/users.js';
-import { EMPTY_CONF_STATE, type ConfState, type Entry } from '../../../../src/raft/types.js';
-import { newMap } from '../../../cluster/some-maps.js';
-import { user } from '../../../cluster/some-users.js';
-import { MemoryRaftLog } from '../../../raft/memory-raft-log.js';
+import { NO_DICTIONARIES } from '../../../../src/core/cluster/dictionaries/dictionaries.js';
+import { EMPTY_MAP } from '../../../../src/core/cluster/map/cluster-map.js';
+import { NO_MEMBERS, type Members } from '../../../../src/core/cluster/membership/members.js';
+import { NO_USERS } from '../../../../src/core/cluster/users/users.js';
+import { EMPTY_CONF_STATE, type ConfState, type Entry } from '../../../../src/core/raft/types.js';
+import { newMap } from '../../../core/cluster/some-maps.js';
+import { user } from '../../../core/cluster/some-users.js';
+import { MemoryRaftLog } from '../../../core/raft/memory-raft-log.js';
 import { MemorySnapshotFiles } from '../../../support/memory-snapshot-files.js';
 
 const MIN_LOG_BYTES = 1000;

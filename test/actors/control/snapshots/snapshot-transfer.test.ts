@@ -3,12 +3,12 @@ import { encodeDescription } from '../../../../src/actors/control/snapshots/snap
 import { SnapshotTransfer } from '../../../../src/actors/control/snapshots/snapshot-transfer.js';
 import { snapshotName, type SnapshotFiles } from '../../../../src/actors/data/snapshot-files.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
-import { NO_DICTIONARIES } from '../../../../src/cluster/dictionaries/dictionaries.js';
-import { EMPTY_MAP } from '../../../../src/cluster/map/cluster-map.js';
-import { NO_MEMBERS } from '../../../../src/cluster/membership/members.js';
-import { NO_USERS } from '../../../../src/cluster/users/users.js';
-import type { SnapshotMessage } from '../../../../src/raft/messages.js';
-import { EMPTY_CONF_STATE } from '../../../../src/raft/types.js';
+import { NO_DICTIONARIES } from '../../../../src/core/cluster/dictionaries/dictionaries.js';
+import { EMPTY_MAP } from '../../../../src/core/cluster/map/cluster-map.js';
+import { NO_MEMBERS } from '../../../../src/core/cluster/membership/members.js';
+import { NO_USERS } from '../../../../src/core/cluster/users/users.js';
+import type { SnapshotMessage } from '../../../../src/core/raft/messages.js';
+import { EMPTY_CONF_STATE } from '../../../../src/core/raft/types.js';
 
 const PIECES = [new Uint8Array(1_000), new Uint8Array(3_000)];
 const file = { name: snapshotName(12, 3, 7), bytes: 4_000, checksum: 7 };

@@ -3,12 +3,12 @@
  */
 import { describe, expect, test, vi } from 'vitest';
 import { DcacheError } from '../../../../src/base/errors.js';
-import type { ClusterMap } from '../../../../src/cluster/map/cluster-map.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../../src/cluster/cluster-version.js';
-import type { Persist } from '../../../../src/cluster/membership/members.js';
-import { partitionOfSlot, slotOf } from '../../../../src/cluster/slots.js';
-import type { KvRequest } from '../../../../src/store/requests.js';
-import { applyAll, groupOf, newMap } from '../../../cluster/some-maps.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
+import type { ClusterMap } from '../../../../src/core/cluster/map/cluster-map.js';
+import type { Persist } from '../../../../src/core/cluster/membership/members.js';
+import { partitionOfSlot, slotOf } from '../../../../src/core/cluster/slots.js';
+import type { KvRequest } from '../../../../src/core/store/requests.js';
+import { applyAll, groupOf, newMap } from '../../../core/cluster/some-maps.js';
 import { fileOf } from '../../../support/images.js';
 import { ValueFiles } from '../../../support/memory-disk.js';
 import { bytes, set } from '../partition/served-partition.js';

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { Journal } from '../../../../src/actors/ecc/disk/journal.js';
 import { DISK_RULES } from '../../../../src/actors/ecc/disk/value-disk.js';
 import type { Incarnation } from '../../../../src/base/ids.js';
-import { PartitionLog } from '../../../../src/replication/partition-log.js';
+import { PartitionLog } from '../../../../src/core/replication/partition-log.js';
 import { MemoryDisk, ValueFiles } from '../../../support/memory-disk.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
 

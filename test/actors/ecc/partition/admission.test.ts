@@ -2,7 +2,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { Admission } from '../../../../src/actors/ecc/partition/admission.js';
 import { DcacheError } from '../../../../src/base/errors.js';
-import { ALWAYS, FOREVER, type KeyWrite } from '../../../../src/store/requests.js';
+import { ALWAYS, FOREVER, type KeyWrite } from '../../../../src/core/store/requests.js';
 import { FakePartition } from './fake-partition.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);

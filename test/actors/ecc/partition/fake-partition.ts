@@ -1,12 +1,12 @@
 /** A fake primary on a real store. The test decides when its log commits. */
-import { ValuePacker } from '../../../../src/compression/value-packer.js';
-import type { Pressure } from '../../../../src/replication/node-memory.js';
 import type { PrimaryPartition } from '../../../../src/actors/ecc/replica.js';
-import { seedOfCluster, SipKeyHash } from '../../../../src/store/index/key-hash.js';
-import type { LocationCommands } from '../../../../src/store/segments/location-commands.js';
-import type { PartitionStore } from '../../../../src/store/segments/partition-store.js';
-import { SegmentStore } from '../../../../src/store/segments/segment-store.js';
-import { type Note, Notes } from '../../../../src/replication/notes.js';
+import { ValuePacker } from '../../../../src/core/compression/value-packer.js';
+import type { Pressure } from '../../../../src/core/replication/memory/node-memory.js';
+import { type Note, Notes } from '../../../../src/core/replication/notes.js';
+import { seedOfCluster, SipKeyHash } from '../../../../src/core/store/index/key-hash.js';
+import type { LocationCommands } from '../../../../src/core/store/segments/location-commands.js';
+import type { PartitionStore } from '../../../../src/core/store/segments/partition-store.js';
+import { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';
 
 export class FakePartition implements PrimaryPartition {
   readonly delaysResync = false;

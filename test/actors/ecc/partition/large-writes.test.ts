@@ -1,8 +1,8 @@
 /** Tests partial updates of a large value, which are written in pieces as a set of the whole value. */
 import { beforeEach, expect, test } from 'vitest';
+import { FEATURE_VERSIONS } from '../../../../src/base/features.js';
 import { LIMITS } from '../../../../src/base/limits.js';
-import { FEATURE_VERSIONS } from '../../../../src/compat/features.js';
-import type { KeyRequest, KvRequest } from '../../../../src/store/requests.js';
+import type { KeyRequest, KvRequest } from '../../../../src/core/store/requests.js';
 import { bytes, GET, ServedPartition, set, type Tracked } from './served-partition.js';
 
 const LARGE = 'v'.repeat(3 * LIMITS.valuePieceBytes);

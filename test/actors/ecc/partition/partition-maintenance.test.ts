@@ -1,8 +1,8 @@
 /** Tests the background maintenance of a partition service. */
 import { beforeEach, expect, test } from 'vitest';
-import { locationAt } from '../../../../src/store/segments/layout.js';
-import { RecordRefs, RecordView } from '../../../../src/store/segments/record.js';
-import { ALWAYS, FOREVER } from '../../../../src/store/requests.js';
+import { ALWAYS, FOREVER } from '../../../../src/core/store/requests.js';
+import { locationAt } from '../../../../src/core/store/segments/layout.js';
+import { RecordRefs, RecordView } from '../../../../src/core/store/segments/record.js';
 import { ServedPartition, set } from './served-partition.js';
 
 let served: ServedPartition;

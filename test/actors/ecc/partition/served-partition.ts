@@ -1,27 +1,27 @@
 /** A fixture with the service of one partition. The test controls the primary's commits and all other dependencies. */
-import { WorkingMemory } from '../../../../src/actors/data/working-memory.js';
-import { CoordinatorState, type TransactionDeps } from '../../../../src/actors/ecc/transactions/transaction-deps.js';
-import { NULL_METRICS } from '../../../../src/base/metrics.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../../src/cluster/cluster-version.js';
-import { featuresOf } from '../../../../src/compat/features.js';
 import type { PendingRequest } from '../../../../src/actors/data/pending-request.js';
-import { NearHolds, nearRules } from '../../../../src/actors/ecc/partition/near-holds.js';
+import { TransactionGate } from '../../../../src/actors/data/transaction-gate.js';
+import { WorkingMemory } from '../../../../src/actors/data/working-memory.js';
 import { Decisions } from '../../../../src/actors/ecc/partition/decisions.js';
 import { PartitionService } from '../../../../src/actors/ecc/partition/partition-service.js';
-import { Slices } from '../../../../src/actors/runtime/slices.js';
-import { NodeScripts } from '../../../../src/redis/scripts/node-scripts.js';
+import { CoordinatorState, type TransactionDeps } from '../../../../src/actors/ecc/transactions/transaction-deps.js';
 import type { DcacheError } from '../../../../src/base/errors.js';
+import { featuresOf } from '../../../../src/base/features.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
-import { ValuePacker } from '../../../../src/compression/value-packer.js';
-import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../../src/store/requests.js';
-import { locationAt, segmentOf } from '../../../../src/store/segments/layout.js';
-import { Repacking } from '../../../../src/store/segments/repacking.js';
-import { NO_STRIPE } from '../../../../src/store/segments/segment.js';
-import { KeyWatch } from '../../../../src/store/watch/key-watch.js';
+import { NULL_METRICS } from '../../../../src/base/metrics.js';
+import { Slices } from '../../../../src/base/scheduling/slices.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
+import { ValuePacker } from '../../../../src/core/compression/value-packer.js';
+import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../../src/core/store/requests.js';
+import { locationAt, segmentOf } from '../../../../src/core/store/segments/layout.js';
+import { Repacking } from '../../../../src/core/store/segments/repacking.js';
+import { NO_STRIPE } from '../../../../src/core/store/segments/segment.js';
+import { KeyWatch } from '../../../../src/core/store/watch/key-watch.js';
+import { NodeScripts } from '../../../../src/redis/scripts/node-scripts.js';
+import { NearHolds, nearRules } from '../../../../src/service/near/near-holds.js';
+import { pendingRequest } from '../../../support/callers.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
 import { FakePartition } from './fake-partition.js';
-import { pendingRequest } from '../../../support/callers.js';
-import { TransactionGate } from '../../../../src/actors/data/transaction-gate.js';
 
 export const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 /** The request is for the key `k` unless `changed` overrides it. */

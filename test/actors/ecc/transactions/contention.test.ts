@@ -4,13 +4,13 @@ import { fromLatin1 } from '../../../../src/base/bytes.js';
 import { DcacheError } from '../../../../src/base/errors.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
 import { Prng } from '../../../../src/base/prng.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../../src/cluster/cluster-version.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
+import type { KvRequest } from '../../../../src/core/store/requests.js';
+import { KeyWatch } from '../../../../src/core/store/watch/key-watch.js';
 import { requestFor } from '../../../../src/redis/exec/program-request.js';
 import { NodeScripts } from '../../../../src/redis/scripts/node-scripts.js';
 import { encodeProgram } from '../../../../src/redis/scripts/program.js';
-import type { KvRequest } from '../../../../src/store/requests.js';
-import { KeyWatch } from '../../../../src/store/watch/key-watch.js';
-import { newMap } from '../../../cluster/some-maps.js';
+import { newMap } from '../../../core/cluster/some-maps.js';
 import { commandsRequest, repliesIn } from '../../../simulator/transaction-clients.js';
 import { VirtualNodes } from '../virtual-nodes.js';
 

@@ -2,9 +2,9 @@ import { expect, test } from 'vitest';
 import { replyForCoordinator, writeForOwner } from '../../../../src/actors/ecc/transactions/clock-skew.js';
 import { effectsOfCommit, type Intent, planIntent } from '../../../../src/actors/ecc/transactions/records.js';
 import { fromLatin1 } from '../../../../src/base/bytes.js';
-import { encodeNamedFields, namedFieldsIn } from '../../../../src/store/hashes/hash-answers.js';
-import { NO_EFFECTS } from '../../../../src/store/log/effects.js';
-import { ALWAYS, type KeyRequest } from '../../../../src/store/requests.js';
+import { encodeNamedFields, namedFieldsIn } from '../../../../src/core/store/collections/hash-answers.js';
+import { NO_EFFECTS } from '../../../../src/core/store/log/effects.js';
+import { ALWAYS, type KeyRequest } from '../../../../src/core/store/requests.js';
 
 const key = fromLatin1('key');
 const patch: KeyRequest = { type: 'overwrite', key, offset: 2_000_000, value: key };

@@ -2,8 +2,8 @@ import { beforeEach, expect, test } from 'vitest';
 import { DerivedKeys } from '../../../../src/actors/ecc/transactions/derived-keys.js';
 import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../../../src/base/bytes.js';
 import { LIMITS } from '../../../../src/base/limits.js';
+import type { ScriptedTransaction } from '../../../../src/core/store/scripts.js';
 import { requestFor } from '../../../../src/redis/exec/program-request.js';
-import type { ScriptedTransaction } from '../../../../src/store/scripts.js';
 
 let derived: DerivedKeys;
 beforeEach(() => void (derived = new DerivedKeys()));

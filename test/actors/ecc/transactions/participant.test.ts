@@ -8,8 +8,8 @@ import {
   type Response,
 } from '../../../../src/actors/ecc/transactions/messages.js';
 import { fromLatin1 } from '../../../../src/base/bytes.js';
-import { NO_EFFECTS } from '../../../../src/store/log/effects.js';
-import { ALWAYS, FOREVER, type KeyRequest } from '../../../../src/store/requests.js';
+import { NO_EFFECTS } from '../../../../src/core/store/log/effects.js';
+import { ALWAYS, FOREVER, type KeyRequest } from '../../../../src/core/store/requests.js';
 import { GET, ServedPartition, set, type Tracked } from '../partition/served-partition.js';
 
 const key = fromLatin1('k');

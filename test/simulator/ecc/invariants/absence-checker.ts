@@ -3,11 +3,11 @@
  * not heard from it for the full waiting period. The period is measured in true time, from the messages that reached
  * the leader of the command's term. The only other way to lose a vote is an exchange between zones (I49 d).
  */
-import type { Heartbeat } from '../../../../src/cluster/leases/heartbeat.js';
-import { MAX_VOTERS } from '../../../../src/cluster/membership/membership-plan.js';
-import { type ConfChangeV2, decodeConfChange } from '../../../../src/raft/conf-change.js';
-import type { PeerMessage } from '../../../../src/raft/messages.js';
-import type { Entry } from '../../../../src/raft/types.js';
+import type { Heartbeat } from '../../../../src/core/cluster/leases/heartbeat.js';
+import { MAX_VOTERS } from '../../../../src/core/cluster/membership/membership-plan.js';
+import { type ConfChangeV2, decodeConfChange } from '../../../../src/core/raft/conf-change.js';
+import type { PeerMessage } from '../../../../src/core/raft/messages.js';
+import type { Entry } from '../../../../src/core/raft/types.js';
 import { Silences } from '../../silences.js';
 import type { MapChange } from './map-checker.js';
 

@@ -3,10 +3,10 @@
  * iteration, and counts the nodes that run short of memory. After a change at run time, the limit in force may exceed the
  * configured one, but only by what the node already held, and it then only falls, except in a resync (I48 d).
  */
-import type { NodeMemory } from '../../../../src/replication/node-memory.js';
+import type { NodeMemory } from '../../../../src/core/replication/memory/node-memory.js';
 import { type FaultCounts, MEMORY_SHORT } from '../../fault-counts.js';
 import type { EccCluster } from '../ecc-cluster.js';
-import type { EccProcess } from '../ecc-life.js';
+import type { EccProcess } from '../ecc-process.js';
 
 export class CapChecker {
   private readonly cluster: EccCluster;

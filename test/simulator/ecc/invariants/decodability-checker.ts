@@ -3,16 +3,16 @@
  * It inspects only quiescent groups, since a rebuild may have to wait for work in flight, and tries all sets of k
  * members by brute force.
  */
-import type { ErasureCodec, ParityShard } from '../../../../src/erasure/erasure-codec.js';
-import { setOf } from '../../../../src/erasure/erasure-code.js';
-import { primaryOf, sameMember, type Group } from '../../../../src/cluster/map/cluster-map.js';
-import type { SegmentLayout } from '../../../../src/store/segments/layout.js';
-import { hashBytes } from '../../../../src/store/segments/byte-hash.js';
-import type { SegmentListing } from '../../../../src/replication/messages.js';
-import type { EccProcess } from '../ecc-life.js';
+import { primaryOf, sameMember, type Group } from '../../../../src/core/cluster/map/cluster-map.js';
+import { setOf } from '../../../../src/core/erasure/erasure-code.js';
+import type { ErasureCodec, ParityShard } from '../../../../src/core/erasure/erasure-codec.js';
+import type { SegmentListing } from '../../../../src/core/replication/messages.js';
+import { hashBytes } from '../../../../src/core/store/segments/byte-hash.js';
+import type { SegmentLayout } from '../../../../src/core/store/segments/layout.js';
+import { incarnationByNode, type EccCluster } from '../ecc-cluster.js';
+import type { EccProcess } from '../ecc-process.js';
 import type { Flips } from '../flips.js';
 import type { SegmentFlips } from '../segment-flips.js';
-import { incarnationByNode, type EccCluster } from '../ecc-cluster.js';
 
 export interface DecodabilityCheckerDeps {
   readonly cluster: EccCluster;

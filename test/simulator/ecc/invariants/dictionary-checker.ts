@@ -2,15 +2,15 @@
  * Checks I21: a dictionary is dropped only when no node that could become primary of a partition has a value compressed
  * with it. Any in-sync member could become primary, with the entries that its log has by then.
  */
-import { sameMember } from '../../../../src/cluster/map/cluster-map.js';
 import {
   droppedDictionaryCount,
   NO_DICTIONARIES,
   type Dictionaries,
-} from '../../../../src/cluster/dictionaries/dictionaries.js';
+} from '../../../../src/core/cluster/dictionaries/dictionaries.js';
+import { sameMember } from '../../../../src/core/cluster/map/cluster-map.js';
 import { packedWith } from '../../packed-with.js';
 import type { EccCluster } from '../ecc-cluster.js';
-import type { EccProcess } from '../ecc-life.js';
+import type { EccProcess } from '../ecc-process.js';
 
 export class DictionaryChecker {
   private readonly cluster: EccCluster;

@@ -2,9 +2,9 @@
  * Checks I4: at any instant in true time, at most one node can serve reads for a partition, and a primary that is
  * removed from its group can no longer serve them.
  */
-import { primaryOf, sameMember } from '../../../../src/cluster/map/cluster-map.js';
-import type { EccProcess, PartitionSeen } from '../ecc-life.js';
+import { primaryOf, sameMember } from '../../../../src/core/cluster/map/cluster-map.js';
 import { incarnationByNode, type EccCluster } from '../ecc-cluster.js';
+import type { EccProcess, PartitionSeen } from '../ecc-process.js';
 import type { MapChange } from './map-checker.js';
 
 interface Seen {

@@ -4,12 +4,12 @@
  * applied in the iteration in which they arrive.
  */
 import { crc32 } from 'node:zlib';
-import { inSyncMember, membersOf, sameMember, type GroupMember } from '../../../../src/cluster/map/cluster-map.js';
-import type { PartitionImage } from '../../../../src/replication/group-image.js';
-import type { DataMessage, LogEntry } from '../../../../src/replication/messages.js';
-import type { PartitionState } from '../../../../src/replication/partition-state.js';
-import type { EccProcess, PartitionSeen } from '../ecc-life.js';
+import { inSyncMember, membersOf, sameMember, type GroupMember } from '../../../../src/core/cluster/map/cluster-map.js';
+import type { PartitionImage } from '../../../../src/core/replication/group-image.js';
+import type { DataMessage, LogEntry } from '../../../../src/core/replication/messages.js';
+import type { PartitionState } from '../../../../src/core/replication/partition-state.js';
 import { incarnationByNode, type EccCluster } from '../ecc-cluster.js';
+import type { EccProcess, PartitionSeen } from '../ecc-process.js';
 
 interface Seen {
   /** Epoch and digest of the entry. */

@@ -5,11 +5,11 @@
  * leaves it without a member.
  */
 import { ENTRY_KIND } from '../../../../src/base/entry-kind.js';
-import { applyMapCommand } from '../../../../src/cluster/map/apply-map-command.js';
-import { EMPTY_MAP, sameMember, type ClusterMap, type Group } from '../../../../src/cluster/map/cluster-map.js';
-import { decodeMapCommand, encodeMap } from '../../../../src/cluster/map/map-codec.js';
-import type { MapCommand } from '../../../../src/cluster/map/map-commands.js';
-import type { Entry } from '../../../../src/raft/types.js';
+import { applyMapCommand } from '../../../../src/core/cluster/map/apply-map-command.js';
+import { EMPTY_MAP, sameMember, type ClusterMap, type Group } from '../../../../src/core/cluster/map/cluster-map.js';
+import { decodeMapCommand, encodeMap } from '../../../../src/core/cluster/map/map-codec.js';
+import type { MapCommand } from '../../../../src/core/cluster/map/map-commands.js';
+import type { Entry } from '../../../../src/core/raft/types.js';
 
 export interface MapChange {
   readonly index: number;

@@ -3,13 +3,13 @@
  * exactly the live records, and the blocks of a node's pool are those of its segments and shards, so that no block
  * leaks or is allocated twice.
  */
-import type { PartitionStore } from '../../../../src/store/segments/partition-store.js';
-import { IndexCursor } from '../../../../src/store/index/hash-index.js';
-import { offsetOf, segmentOf } from '../../../../src/store/segments/layout.js';
-import { RecordView } from '../../../../src/store/segments/record.js';
-import { SEGMENT_OBJECT_BYTES } from '../../../../src/store/segments/segment.js';
-import type { EccProcess } from '../ecc-life.js';
+import { IndexCursor } from '../../../../src/core/store/index/hash-index.js';
+import { offsetOf, segmentOf } from '../../../../src/core/store/segments/layout.js';
+import type { PartitionStore } from '../../../../src/core/store/segments/partition-store.js';
+import { RecordView } from '../../../../src/core/store/segments/record.js';
+import { SEGMENT_OBJECT_BYTES } from '../../../../src/core/store/segments/segment.js';
 import type { EccCluster } from '../ecc-cluster.js';
+import type { EccProcess } from '../ecc-process.js';
 
 const LOWEST_TAG = -(2 ** 31);
 

@@ -4,7 +4,7 @@
  * recomputes this from the map alone.
  */
 import type { NodeId } from '../../../../src/base/ids.js';
-import { shardCountsOf, type ShardCounts } from '../../../../src/cluster/placement/shard-counts.js';
+import { shardCountsOf, type ShardCounts } from '../../../../src/core/cluster/placement/shard-counts.js';
 import { zoneOfHost } from '../sim-zones.js';
 import type { MapChange } from './map-checker.js';
 

@@ -2,11 +2,11 @@
  * Checks I8: every parity shard is, byte for byte, the encoding of exactly the segments that it records, where a
  * missing segment counts as zeros. A shard with an injected bit flip may differ in that bit until it is repaired.
  */
-import type { ErasureCodec } from '../../../../src/erasure/erasure-codec.js';
-import type { ParityShards } from '../../../../src/replication/parity-shards.js';
-import type { SegmentLayout } from '../../../../src/store/segments/layout.js';
-import type { EccProcess } from '../ecc-life.js';
+import type { ErasureCodec } from '../../../../src/core/erasure/erasure-codec.js';
+import type { ParityShards } from '../../../../src/core/replication/parity-shards.js';
+import type { SegmentLayout } from '../../../../src/core/store/segments/layout.js';
 import type { EccCluster } from '../ecc-cluster.js';
+import type { EccProcess } from '../ecc-process.js';
 import type { Flips } from '../flips.js';
 import type { SealedSegments } from './sealed-segments.js';
 

@@ -3,11 +3,11 @@
  * release. It inspects every primary after every event-loop iteration of its node. A segment whose release had begun
  * and that is now gone was freed in that iteration.
  */
-import { inSyncMember, membersOf, sameMember } from '../../../../src/cluster/map/cluster-map.js';
-import { visitEntry } from '../../../../src/replication/entry-codec.js';
-import type { PartitionState } from '../../../../src/replication/partition-state.js';
-import type { EccProcess, PartitionSeen } from '../ecc-life.js';
+import { inSyncMember, membersOf, sameMember } from '../../../../src/core/cluster/map/cluster-map.js';
+import { visitEntry } from '../../../../src/core/replication/codecs/entry-codec.js';
+import type { PartitionState } from '../../../../src/core/replication/partition-state.js';
 import { incarnationByNode, type EccCluster } from '../ecc-cluster.js';
+import type { EccProcess, PartitionSeen } from '../ecc-process.js';
 
 interface Releasing {
   readonly serial: number;

@@ -3,11 +3,11 @@
  * reconstructed from its committed entries if a segment was sealed, folded and dropped within one event-loop iteration.
  */
 
-import { visitEntry } from '../../../../src/replication/entry-codec.js';
-import type { PartitionState } from '../../../../src/replication/partition-state.js';
-import { hashBytes } from '../../../../src/store/segments/byte-hash.js';
-import { type Location, offsetOf, segmentOf } from '../../../../src/store/segments/layout.js';
-import type { EccProcess } from '../ecc-life.js';
+import { visitEntry } from '../../../../src/core/replication/codecs/entry-codec.js';
+import type { PartitionState } from '../../../../src/core/replication/partition-state.js';
+import { hashBytes } from '../../../../src/core/store/segments/byte-hash.js';
+import { type Location, offsetOf, segmentOf } from '../../../../src/core/store/segments/layout.js';
+import type { EccProcess } from '../ecc-process.js';
 
 interface Placed {
   readonly offset: number;

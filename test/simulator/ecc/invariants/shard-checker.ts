@@ -3,9 +3,9 @@
  * the epoch that it names, and that its segments match their checksums. parity-checker.ts verifies parity shards, and
  * decodability-checker.ts verifies that no rebuild depends on learners.
  */
-import type { Group, GroupMember } from '../../../../src/cluster/map/cluster-map.js';
-import type { DataMessage } from '../../../../src/replication/messages.js';
-import { hashBytes } from '../../../../src/store/segments/byte-hash.js';
+import type { Group, GroupMember } from '../../../../src/core/cluster/map/cluster-map.js';
+import type { DataMessage } from '../../../../src/core/replication/messages.js';
+import { hashBytes } from '../../../../src/core/store/segments/byte-hash.js';
 
 export interface ShardCheckerDeps {
   /** The group as it was in an epoch. */

@@ -1,11 +1,11 @@
 /**
  * Checks that all founding nodes of a cluster get the same share, with each position equally often
- * (src/cluster/default-layout.ts), and that a vacant shard position goes to a node that has none in the group
- * (src/cluster/placement/position-assignment.ts).
+ * (src/core/cluster/default-layout.ts), and that a vacant shard position goes to a node that has none in the group
+ * (src/core/cluster/placement/position-assignment.ts).
  */
-import { shardCountsOf } from '../../../../src/cluster/placement/shard-counts.js';
-import type { ClusterMap } from '../../../../src/cluster/map/cluster-map.js';
-import type { Entry } from '../../../../src/raft/types.js';
+import type { ClusterMap } from '../../../../src/core/cluster/map/cluster-map.js';
+import { shardCountsOf } from '../../../../src/core/cluster/placement/shard-counts.js';
+import type { Entry } from '../../../../src/core/raft/types.js';
 import { mapCommandOf, type MapChange } from './map-checker.js';
 
 export function checkShares({ command, after }: MapChange, fail: (invariant: string, details: string) => void): void {

@@ -3,10 +3,10 @@
  * parity holders the contributions. This covers I12: a learner that has come in sync is compared like any other member,
  * at every index for as long as its group has a learner.
  */
-import { hashOfPartition } from '../../../../src/store/snapshot/state-hash.js';
-import type { PartitionState } from '../../../../src/replication/partition-state.js';
-import type { EccProcess, PartitionSeen } from '../ecc-life.js';
+import type { PartitionState } from '../../../../src/core/replication/partition-state.js';
+import { hashOfPartition } from '../../../../src/core/store/snapshot/state-hash.js';
 import type { EccCluster } from '../ecc-cluster.js';
+import type { EccProcess, PartitionSeen } from '../ecc-process.js';
 
 /** Without a learner, states are compared at every multiple of this index. */
 const HASH_EVERY = 4;

@@ -1,0 +1,142 @@
+/**
+ * This module translates a cluster version (cluster/cluster-version.ts) into the features that all nodes support. Code
+ * elsewhere asks for a feature by name, and never compares versions. The module is pure.
+ */
+
+/** The cluster version that enables each feature. A number never changes once its version has been released. */
+export const FEATURE_VERSIONS = {
+  /** Heartbeats are encoded as protobuf, and no longer by compat/heartbeat-codec.ts. */
+  protobufHeartbeats: 2,
+  /** Keys may be changed together in a transaction. */
+  transactions: 2,
+  /** The requests for which `isOfVersion2` holds need no emulation (old-request-emulation.ts). */
+  extendedRequests: 2,
+  /** The log and snapshots may contain users. */
+  users: 2,
+  /** Every node accepts TLS connections from its peers. */
+  tls: 2,
+  /** Every node budgets for the shard positions that it holds, and reports how many it has capacity for. */
+  placementByCapacity: 2,
+  /** Values may be compressed with dictionaries. */
+  compression: 2,
+
+  /** Keys may hold hashes. */
+  hashes: 3,
+  /** Requests may carry scripts. */
+  scripts: 3,
+
+  /** An entry header may state which value versions have been flushed (codecs/entry-codec.ts). */
+  atomicFlush: 4,
+  /** Replicas in raft mode may be instructed to keep large values that are in use (store/reclaim/memory-cap.ts). */
+  largeValueRetention: 4,
+
+  /** Keys may hold collections other than hashes, and all collections may have any size (store/hashes/). */
+  collections: 5,
+  /** Keys may carry a database marker (store/databases.ts). */
+  databases: 5,
+  /** Several scripts may travel in one request. */
+  scriptBatches: 5,
+  /** A script may use keys that it has not declared, select a database and publish. */
+  scriptScopes: 5,
+  /** Long scripts and commands may be time-sliced. */
+  timeSlicing: 5,
+  /** Primaries may track keys for client-side caching. */
+  keyTracking: 5,
+  /** The member list may specify which keyspace events are published. */
+  keyspaceEvents: 5,
+  /** Users may have their own channel patterns. */
+  channelPermissions: 5,
+  /**
+   * A node accepts control links (grpc/peer/control-link.ts). This depends on the newest version that the node
+   * supports, whatever the cluster's version is.
+   */
+  controlLinks: 5,
+  /** A process may resume the incarnation of a stopped one (resume-plan.ts). */
+  resume: 5,
+
+  /** Appends for several partitions share one message, and so do their replies (codecs/batch-codec.ts). */
+  batchedAppends: 6,
+
+  /** Entries and snapshots may carry a clock offset (store/log/log-clock.ts). */
+  clockOffset: 7,
+  /** Consumer groups are indexed. */
+  consumerIndexes: 7,
+  /** Programs may have a delivery limit, and logged transactions may use the memory reserve for consumers. */
+  deliveryLimits: 7,
+  /** A script may declare keys that are empty or too long to be stored. */
+  unstorableKeys: 7,
+  /** A transaction's command list may contain scripts. */
+  scriptsInTransactions: 7,
+  /** The map lists former members, whose images stay valid until their group is written to (former-members.ts). */
+  formerMembers: 7,
+
+  /** Large collections have small buckets and a page table (store/collections/bucket-tables.ts). */
+  smallRecords: 8,
+  /** Lists and sorted sets may have the forms of types/tree-root.ts. */
+  compactTrees: 8,
+
+  /** A collection element may have 16 MiB, and large fields have overflow records (store/collections/overflow.ts). */
+  largeElements: 9,
+  /** Programs of the plain Redis port may use keys of several partitions (actors/ecc/transactions/). */
+  crossPartition: 9,
+  /** Every node executes the Redis commands that this version adds, such as those for bitmaps. */
+  valkey9Commands: 9,
+  /** Every node takes part in backups (actors/data/capture.ts). */
+  capture: 9,
+  /** Every node counts the keys that have a TTL. */
+  expiringCounts: 9,
+  /** Every node follows the settings in the registry, and has the policy `volatile-lru`. */
+  liveSettings: 9,
+  /** Every leader chooses voters by machine and zone (cluster/membership/machines.ts). */
+  workers: 9,
+  /** Large programs run as staged batches (docs/internals/staged-batches.md). */
+  stagedBatches: 10,
+  /** Holders serve ranges of their shards, and resyncs carry line sums (actors/recovery/range-reads.ts). */
+  rangeReads: 10,
+  /** Patches may extend a string beyond `LIMITS.maxValueBytes` (store/segments/extents.ts). */
+  longStrings: 10,
+  /** Lost groups may use the copies of removed nodes (cluster/loss/retained-plan.ts). */
+  retainedCopies: 10,
+  /** Every primary follows `min-replicas-to-write`. */
+  minReplicas: 10,
+  /** Requests wait until blocked clients have popped what was pushed for them (store/watch/reservations.ts). */
+  reservations: 10,
+  /** Every node executes DIGEST, and the conditions IFDEQ and IFDNE. */
+  digests: 10,
+  /** Every node follows `pause-expiry`, and batches may carry it (store/log/expiry-pause.ts). */
+  expiryPause: 10,
+  /** An append to a large string is a patch (store/segments/patches.ts). */
+  patchedAppends: 10,
+} as const;
+
+export type Feature = keyof typeof FEATURE_VERSIONS;
+
+/** Whether each feature may be used. */
+export type Features = { readonly [Name in Feature]: boolean };
+
+function featuresAt(clusterVersion: number): Features {
+  const entries = Object.entries(FEATURE_VERSIONS).map(([name, version]) => [name, clusterVersion >= version]);
+  return Object.freeze(Object.fromEntries(entries) as Features);
+}
+
+const FIRST_VERSION = 1;
+const LAST_VERSION: number = Math.max(...Object.values(FEATURE_VERSIONS));
+const ALL_FEATURES: Features = featuresAt(LAST_VERSION);
+const BY_VERSION: readonly Features[] = Array.from({ length: LAST_VERSION }, (_, version) => featuresAt(version));
+
+/**
+ * Returns the features of a cluster version, without allocating. An unknown version has no features to ask for (I65).
+ * @param clusterVersion Release 0.1.0 reports 0 for its version. The version of a later release enables everything.
+ */
+export function featuresOf(clusterVersion: number): Features {
+  return BY_VERSION[clusterVersion] ?? ALL_FEATURES;
+}
+
+/**
+ * Returns the version as far as a node has applied its log, which is a lower bound. It selects the formats that the
+ * node writes, and the rules of a primary or leader, which has applied enough. What a client gets must depend on
+ * `RpcServer.features` instead.
+ */
+export function appliedVersion(view: { readonly clusterVersion: number } | undefined): number {
+  return view?.clusterVersion ?? FIRST_VERSION;
+}

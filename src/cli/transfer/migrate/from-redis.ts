@@ -1,0 +1,126 @@
+/** Copies a running Redis into the cluster: as its replica, with a new snapshot when necessary, or else by scanning it. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { asDcacheError, DcacheError } from '../../../base/errors.js';
+import type { LeftOut } from '../../../base/left-out.js';
+import { Backoff } from '../../../net/link/backoff.js';
+import { exitBySignal, handleStopSignals } from '../../../platform/system/stop-signals.js';
+import { scratchIn } from '../../../redis/scratch/scratch.js';
+import { type Connection, withClient } from '../../base-command.js';
+import { startProgress } from '../../output/progress.js';
+import { setRecords } from '../records/set-records.js';
+import type { RedisSource } from '../redis-source/redis-source.js';
+import { loadLibraries, prepareTarget, type TargetMode } from '../restore/load-rdb.js';
+import { checkFollowable } from './follow-probe.js';
+import { ResyncNeeded } from './replica-link.js';
+import { PsyncDenied } from './replica-socket.js';
+import { Replication } from './replication.js';
+import { replicaCountWarning } from './source-watch.js';
+import { StatusView } from './status-view.js';
+import { isTransient } from './target.js';
+
+/** The number of snapshots in a row that may fail to get dcache in sync. */
+const MAX_ATTEMPTS = 6;
+const INCOMPLETE = 'dcache has an incomplete copy; repeat the migration with --replace';
+const SCAN_WARNING =
+  'A scan is not a snapshot: keys that are written, renamed or deleted while it runs may be missing, outdated or left ' +
+  'over, and later writes are not followed. For an exact copy, stop the writers first, and check it with --verify.';
+
+export interface ImportOptions {
+  readonly connection: Connection;
+  readonly mode: TargetMode;
+  readonly follows: boolean;
+  readonly tempDir: string;
+}
+
+export interface Imported {
+  readonly method: 'psync' | 'scan';
+  readonly loaded: number;
+  /** The number of writes that were applied after the snapshot, and of keys that had to be copied again. */
+  readonly writes: number;
+  readonly repaired: number;
+  readonly leftOut: LeftOut;
+}
+
+export async function copyFromRedis(source: RedisSource, options: ImportOptions): Promise<Imported> {
+  const { connection, mode, follows, tempDir } = options;
+  // A snapshot costs the source a fork, so the cluster is checked first.
+  await prepareTarget(connection, mode === 'empty' ? 'empty' : 'merge');
+  const view = new StatusView(source.count());
+  const cutOver = new AbortController();
+  let hasWritten = false;
+  const begin = (): Replication =>
+    new Replication({
+      connection,
+      topology: source.primaries.topology,
+      tempDir,
+      cutOver: follows ? cutOver.signal : undefined,
+      isResync: hasWritten,
+      async prepare() {
+        if (follows && !hasWritten) {
+          const { connections } = source.primaries;
+          await checkFollowable(connections);
+          for (const warning of await Promise.all(connections.map(replicaCountWarning)))
+            if (warning !== undefined) view.note(warning);
+        }
+        await prepareTarget(connection, hasWritten && mode === 'empty' ? 'replace' : mode);
+        hasWritten = true;
+      },
+      onStatus: (status) => view.show(status),
+      onNote: (note) => view.note(note),
+    });
+  let attempt = begin();
+  const abandon = (signal: NodeJS.Signals): void => {
+    view.note(hasWritten ? `stopped: ${INCOMPLETE}` : 'stopped');
+    exitBySignal(signal);
+  };
+  const stopHandling = handleStopSignals({
+    onStop: (signal) => (attempt.wasInSync ? cutOver.abort() : abandon(signal)),
+    onForce: abandon,
+  });
+  try {
+    const backoff = new Backoff({ firstPauseMs: 500, longestPauseMs: 30_000 });
+    for (let attempts = 1; ; attempts++) {
+      try {
+        await attempt.run();
+        return { method: 'psync', ...attempt.counts, leftOut: attempt.leftOut };
+      } catch (error) {
+        if (error instanceof PsyncDenied && !hasWritten) {
+          view.note(`${error.message}, so its keys are scanned. ${SCAN_WARNING}`);
+          source.checkDatabases();
+          await prepareTarget(connection, mode);
+          hasWritten = true;
+          return await scan(source, options);
+        }
+        if (!(error instanceof ResyncNeeded || (attempts > 1 && isTransient(error)))) throw error;
+        if (attempt.wasInSync) {
+          attempts = 1;
+          backoff.reset();
+        }
+        // After Ctrl-C the clients may have been switched, and a new snapshot would erase their writes.
+        if (attempts === MAX_ATTEMPTS || cutOver.signal.aborted)
+          throw new DcacheError('UNREACHABLE', error.message, { cause: error });
+        view.note(`${error.message}; starting again with a new snapshot`);
+        attempt = begin();
+        await sleep(backoff.next());
+      }
+    }
+  } catch (error) {
+    const { code, message } = asDcacheError(error);
+    throw hasWritten && mode !== 'merge' ? new DcacheError(code, `${message}; ${INCOMPLETE}`, { cause: error }) : error;
+  } finally {
+    stopHandling();
+    view.clear();
+  }
+}
+
+async function scan(source: RedisSource, { connection, follows, tempDir }: ImportOptions): Promise<Imported> {
+  const { leftOut } = source;
+  const progress = await startProgress(source.count(), true);
+  const { loaded } = await withClient(connection, (client) =>
+    setRecords(client, source.batches(scratchIn(tempDir)), undefined, progress),
+  );
+  await loadLibraries([...(await source.primaries.libraries()).values()], { connection, leftOut });
+  source.reportHidden();
+  if (follows) leftOut.add('command', Buffer.from('later writes'), '--follow needs PSYNC');
+  return { method: 'scan', loaded, writes: 0, repaired: 0, leftOut };
+}

@@ -1,0 +1,138 @@
+/**
+ * Keeps keys and hash fields from expiring until a replay has ended. The log has the deletions of all that expired at
+ * its source, and any later command may read a key or extend its TTL (docs/internals/replication.md, I67).
+ */
+import { DcacheError } from '../../../base/errors.js';
+import { featuresOf } from '../../../base/features.js';
+import type { LeftOut } from '../../../base/left-out.js';
+import { changeSettings } from '../../../net/grpc/cluster-client.js';
+import { finishBeforeSignalExit } from '../../../platform/system/stop-signals.js';
+import { RESUME_EXPIRY } from '../../../service/reports/status/settings.js';
+import { askCluster } from '../../ask-cluster.js';
+import type { Connection } from '../../base-command.js';
+import { fetchReport } from '../../report-source.js';
+import { Retries } from '../../retries.js';
+import { isTransient } from '../records/record-writer.js';
+import type { MapExpiry } from './compat/rewrite-expiry.js';
+import { ShiftedExpiry } from './compat/shifted-expiry.js';
+import type { Target } from './target.js';
+
+const SETTING = 'pause-expiry';
+/** How long the cluster may be unavailable, which covers a failover. */
+const MAX_WAIT_MS = 60_000;
+
+export interface ReplayExpiry {
+  /** Is set if the cluster cannot pause expiry. All times must then be converted with it. */
+  readonly shift?: MapExpiry;
+  /** Rejects with ExpiryResumed if something may have expired. */
+  check(): Promise<void>;
+  /** Lets keys expire again after a complete replay. It rejects like `check`. */
+  resume(): Promise<void>;
+  /** Must be called last. After a failure it makes one attempt to resume, and never rejects. */
+  close(): Promise<void>;
+}
+
+export class ExpiryResumed extends DcacheError {
+  constructor() {
+    super('OUTCOME_UNKNOWN', `another command or an operator ended the pause of expiry (${SETTING}) during the replay`);
+  }
+}
+
+export interface ReplayExpiryDeps {
+  readonly connection: Connection;
+  readonly target: Target;
+  readonly leftOut: LeftOut;
+  readonly onNote: (note: string) => void;
+}
+
+export async function suspendExpiry({ connection, target, leftOut, onNote }: ReplayExpiryDeps): Promise<ReplayExpiry> {
+  const { clusterVersion } = await retrying(() => fetchReport(connection));
+  let obstacle = 'cluster version 10';
+  if (featuresOf(clusterVersion).expiryPause) {
+    try {
+      const pause = await PausedExpiry.begin(connection);
+      onNote('No key in the cluster expires until this command ends.');
+      return pause;
+    } catch (error) {
+      // Release 0.4.0 let any user who may write load an AOF.
+      if (!(error instanceof DcacheError && error.code === 'NOT_ALLOWED')) throw error;
+      obstacle = 'the admin role';
+    }
+  }
+  onNote(
+    `Pausing expiry needs ${obstacle}, so expiry times are shifted far ahead, and a scan of all keys restores them at ` +
+      'the end. If this command does not finish, its keys never expire: repeat it.',
+  );
+  return new ShiftedExpiry(target, leftOut);
+}
+
+/** The cluster's pause, which outlives this process. One that a killed command has left is adopted. */
+class PausedExpiry implements ReplayExpiry {
+  private readonly connection: Connection;
+  /** The value of the setting, which identifies the pause. It is undefined before and after it. */
+  private since: string | undefined;
+  private readonly stopWatching = finishBeforeSignalExit(() => this.close());
+
+  private constructor(connection: Connection) {
+    this.connection = connection;
+  }
+
+  static async begin(connection: Connection): Promise<PausedExpiry> {
+    const pause = new PausedExpiry(connection);
+    try {
+      await retrying(async () => {
+        await pause.set('yes');
+        const [since, ...others] = await pause.values();
+        if (since !== 'no') pause.since = since;
+        if (pause.since === undefined || others.some((other) => other !== since))
+          throw new DcacheError('UNREACHABLE', 'not all nodes have paused expiry');
+      });
+      return pause;
+    } catch (error) {
+      await pause.close();
+      throw error;
+    }
+  }
+
+  async check(): Promise<void> {
+    const [since] = await retrying(() => this.values());
+    if (since !== this.since) throw new ExpiryResumed();
+  }
+
+  async resume(): Promise<void> {
+    await this.check();
+    await retrying(() => this.set('no'));
+    this.since = undefined;
+  }
+
+  async close(): Promise<void> {
+    try {
+      if (this.since !== undefined && (await this.values())[0] === this.since) await this.set('no');
+    } catch {
+      process.stderr.write(`expiry may still be paused; to resume it: ${RESUME_EXPIRY}\n`);
+    } finally {
+      this.stopWatching();
+    }
+  }
+
+  private set(value: 'yes' | 'no'): Promise<unknown> {
+    return askCluster(this.connection, (address, timeoutMs, dialer) =>
+      changeSettings(address, { [SETTING]: value }, timeoutMs, dialer),
+    );
+  }
+
+  /** Returns the values at the nodes that serve, with the most recent one first. */
+  private async values(): Promise<readonly string[]> {
+    const { nodes } = await fetchReport(this.connection);
+    const values = nodes
+      .filter(({ up, notServing }) => up && notServing === '')
+      .sort((a, b) => b.applied - a.applied)
+      .flatMap(({ settings }) => settings?.values[SETTING] ?? []);
+    if (values.length === 0) throw new DcacheError('UNREACHABLE', 'no node of dcache is serving');
+    return values;
+  }
+}
+
+function retrying<Result>(attempt: () => Promise<Result>): Promise<Result> {
+  return new Retries(MAX_WAIT_MS, isTransient).run(attempt);
+}

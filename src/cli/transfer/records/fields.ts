@@ -1,0 +1,163 @@
+/**
+ * Defines the fields of the records that `kv load` reads and `kv dump` writes, and how problems with them are reported.
+ */
+import { presentValue } from '../../../base/bytes.js';
+import { DcacheError } from '../../../base/errors.js';
+import type { Omission } from '../../../base/left-out.js';
+import type { Field } from '../../../core/store/collections/fields.js';
+
+/** The file formats that can be specified. */
+export const FORMATS = ['jsonl', 'csv', 'yaml', 'env', 'properties'] as const;
+export type RecordFormat = (typeof FORMATS)[number];
+
+/** The names of record fields in files, as table columns or JSON members. Case, spaces and punctuation are ignored. */
+export type FieldName =
+  | 'key'
+  | 'keyBase64'
+  | 'value'
+  | 'valueBase64'
+  | 'ttlMs'
+  | 'ttlSeconds'
+  | 'ttl'
+  | 'endsAtMs'
+  | 'dumpedMs'
+  | 'version'
+  | 'db';
+
+const NAMES: ReadonlyMap<string, FieldName> = new Map([
+  ['key', 'key'],
+  ['keybase64', 'keyBase64'],
+  ['value', 'value'],
+  ['valuebase64', 'valueBase64'],
+  ['ttlms', 'ttlMs'],
+  ['ttlinms', 'ttlMs'],
+  ['ttlmillis', 'ttlMs'],
+  ['ttlmilliseconds', 'ttlMs'],
+  ['ttlinmilliseconds', 'ttlMs'],
+  ['pttl', 'ttlMs'],
+  ['ttlseconds', 'ttlSeconds'],
+  ['ttlinseconds', 'ttlSeconds'],
+  ['ttlsec', 'ttlSeconds'],
+  ['ttlsecs', 'ttlSeconds'],
+  ['ttl', 'ttl'],
+  ['endsatms', 'endsAtMs'],
+  ['dumpedms', 'dumpedMs'],
+  ['version', 'version'],
+  ['db', 'db'],
+]);
+
+/** Returns the record field with this name, or undefined if there is none. */
+export function fieldOf(name: string): FieldName | undefined {
+  if (/^ttl[^a-z0-9]+s[^a-z0-9]*$/i.test(name.trim())) return 'ttlSeconds'; // This matches "TTL (s)" and ttl_s.
+  return NAMES.get(name.toLowerCase().replace(/[^\p{L}\p{N}]/gu, ''));
+}
+
+/** Returns whether the name might denote a TTL. Ignoring such a field would make the key persistent. */
+export function isAboutTime(name: string): boolean {
+  const letters = name.toLowerCase().replace(/[^\p{L}\p{N}]/gu, '');
+  // English words with "ttl", such as bottle and settling, continue with e, i or y.
+  return /ttl(?![eiy])|expir|lifetime|timetolive|maxage|timeout|valid(?:for|until|to)|^(?:p?exp?(?:at)?|px(?:at)?)$/.test(
+    letters,
+  );
+}
+
+export const TIME_FIELDS = 'ttlMs (milliseconds), ttlSeconds, or ttl with a unit, like 30s or 12h';
+
+/** A problem with a record. A caller that knows the file and line converts it into a DcacheError. */
+export class RecordProblem extends Error {
+  override readonly name = 'RecordProblem';
+  /** The 1-based line, or undefined if only the caller knows it. */
+  readonly line: number | undefined;
+
+  constructor(message: string, line?: number) {
+    super(message);
+    this.line = line;
+  }
+}
+
+/**
+ * A non-string value where a string is required. A caller that has the file's text quotes the value from there, because
+ * JSON.parse has rounded its numbers.
+ */
+export class NoText extends RecordProblem {
+  /** The member names on the path to the value. */
+  readonly path: readonly string[];
+
+  constructor(path: readonly string[], value: unknown) {
+    const kind =
+      value === null
+        ? 'null'
+        : Array.isArray(value)
+          ? 'a list'
+          : typeof value === 'object'
+            ? 'an object'
+            : `a ${typeof value}`;
+    super(`${path.toReversed().join(' in ')} is ${kind}, not a string`);
+    this.path = path;
+  }
+}
+
+/**
+ * Receives notes about content that was skipped in a file.
+ * @param omission Makes the import fail unless this kind is allowed.
+ * @param isTolerated The omission matters only with --strict.
+ */
+export type OnNote = (note: string, omission?: Omission, isTolerated?: boolean) => void;
+
+/** Creates an error that states the problem and its location in a record file. */
+export function malformed(file: string, line: number, problem: string): DcacheError {
+  return new DcacheError('INVALID_ARGUMENT', `${file}, line ${line}: ${problem}`);
+}
+
+/**
+ * Runs `work` and adds the file and line to any RecordProblem.
+ * @param line The line for problems that have none of their own.
+ */
+export function locate<T>(file: string, line: number, work: () => T): T {
+  try {
+    return work();
+  } catch (error) {
+    throw error instanceof RecordProblem ? malformed(file, error.line ?? line, error.message) : error;
+  }
+}
+
+type Json = Readonly<Record<string, unknown>>;
+
+/**
+ * Formats a hash's fields for the files of `kv load` and `kv dump`: an object of strings, with all names and values in
+ * base64 if any of them is not text.
+ */
+export function presentFields(fields: readonly Field[]): { hash: Json } | { hashBase64: Json } {
+  const texts = fields.flatMap(({ name, value }) => {
+    const [shownName, shownValue] = [presentValue(name), presentValue(value)];
+    return 'value' in shownName && 'value' in shownValue ? [[shownName.value, shownValue.value] as const] : [];
+  });
+  if (texts.length === fields.length) return { hash: Object.fromEntries(texts) };
+  return { hashBase64: inBase64(fields) };
+}
+
+export function inBase64(fields: readonly Field[]): Json {
+  const base64 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64');
+  return Object.fromEntries(fields.map(({ name, value }) => [base64(name), base64(value)]));
+}
+
+/**
+ * Parses a hash's fields. Throws RecordProblem.
+ * @param name The JSON member, hash or hashBase64.
+ * @param decode Decodes the file's text at the given path.
+ */
+export function fieldsOfJson(
+  name: string,
+  hash: unknown,
+  decode: (path: readonly string[], text: unknown) => Buffer,
+): readonly Field[] {
+  if (typeof hash !== 'object' || hash === null || Array.isArray(hash)) {
+    throw new RecordProblem(`${name} is not an object, like {"field": "value"}`);
+  }
+  const fields = Object.entries(hash).map(([field, value]) => ({
+    name: decode([name, 'a name'], field),
+    value: decode([name, field], value),
+  }));
+  if (fields.length === 0) throw new RecordProblem(`${name} has no fields`);
+  return fields;
+}

@@ -1,0 +1,205 @@
+/**
+ * Validates and loads the files of Redis.
+ *
+ * The commands of an AOF assume an empty server: replaying INCR or RPUSH on an existing key gives a wrong value. In a
+ * cluster that has keys, an extra pass therefore deletes the keys that the commands name. That also makes the whole
+ * load repeatable, which is how it survives a failover, since a single command cannot be sent twice.
+ */
+import { DcacheError } from '../../../base/errors.js';
+import { LeftOut, type Omission } from '../../../base/left-out.js';
+import { LIMITS } from '../../../base/limits.js';
+import { forEachKey } from '../../../client/multi-key.js';
+import { DATABASES, keyIn } from '../../../core/store/databases.js';
+import { type RdbEntry, RdbReader } from '../../../redis/rdb/read-rdb.js';
+import type { ScratchSpace } from '../../../redis/scratch/scratch.js';
+import { type Connection, withClient } from '../../base-command.js';
+import { startProgress } from '../../output/progress.js';
+import { wordAt } from '../migrate/log-forms.js';
+import { type ReplayExpiry, suspendExpiry } from '../migrate/replay-expiry.js';
+import { keysOf, Replayer } from '../migrate/replayer.js';
+import { Target } from '../migrate/target.js';
+import { isTransient, RecordWriter } from '../records/record-writer.js';
+import { FileLibraries } from './file-libraries.js';
+import { countKeys, loadRdb, prepareTarget, type TargetMode } from './load-rdb.js';
+import { type Input, isAof, sizeOf, visitFiles, type Visitor } from './redis-files.js';
+
+const MAX_REPLAYS = 3;
+const OF_WHOLE_DATABASES: ReadonlySet<string> = new Set(['flushall', 'flushdb', 'swapdb']);
+const FRAMING: ReadonlySet<string> = new Set(['select', 'multi', 'exec']);
+
+export interface RestoreOptions {
+  readonly connection: Connection;
+  readonly mode: TargetMode;
+  readonly leftOut: LeftOut;
+  readonly allowed: readonly Omission[];
+  readonly showsProgress: boolean;
+  readonly scratch: ScratchSpace;
+  /** The TTL for the keys of an RDB file that have none. */
+  readonly ttlMs?: number | undefined;
+}
+
+export interface Restored {
+  /** The numbers of keys of the RDB part that were set, and that had expired. */
+  loaded: number;
+  expired: number;
+  /** The number of write commands in the AOF. */
+  commands: number;
+}
+
+/** Nothing is written before all files have been validated, unless they can be read only once. */
+export async function restoreFiles(input: Input, options: RestoreOptions): Promise<Restored> {
+  const { connection, mode, leftOut } = options;
+  const hasCommands = input.files.some(isAof);
+  const isSeekable = sizeOf(input.files) !== undefined;
+  if (hasCommands && options.ttlMs !== undefined)
+    throw new DcacheError('INVALID_ARGUMENT', `${input.name} is an AOF, to which --ttl cannot be applied`);
+  if (mode === 'empty') await prepareTarget(connection, mode);
+  const wholeDatabaseCommand = isSeekable ? await validate(input, options) : undefined;
+  const isMerged = hasCommands && mode === 'merge' && (await countKeys(connection)) > 0;
+  if (isMerged && (!isSeekable || wholeDatabaseCommand !== undefined)) {
+    const why = isSeekable ? `contains ${wholeDatabaseCommand}` : 'can be read only once';
+    throw new DcacheError(
+      'INVALID_ARGUMENT',
+      `${input.name} is an AOF that ${why}, so it cannot be merged with the cluster's keys; load it into an empty cluster, or use dcache restore --replace`,
+    );
+  }
+  // Commands need the Redis port, so nothing is deleted unless it is reachable.
+  if (hasCommands) (await Replayer.open(connection, leftOut)).close();
+  if (mode === 'replace') await prepareTarget(connection, mode);
+  for (let attempt = 1; ; attempt++) {
+    const ofAttempt = new LeftOut();
+    try {
+      if (attempt > 1 && wholeDatabaseCommand !== undefined) await prepareTarget(connection, 'replace');
+      else if (attempt > 1 || isMerged) await deleteNamedKeys(input, options);
+      const restored = await (hasCommands ? replay : load)(input, { ...options, leftOut: ofAttempt });
+      leftOut.addAll(ofAttempt);
+      return restored;
+    } catch (error) {
+      if (!hasCommands || !isSeekable || !isTransient(error) || attempt === MAX_REPLAYS) throw error;
+    }
+  }
+}
+
+const readRdb =
+  (scratch: ScratchSpace, onEntry: (entry: RdbEntry, position: number) => void): Visitor['onRdb'] =>
+  async (chunks, position) => {
+    const reader = new RdbReader(true, scratch);
+    for await (const entry of reader.read(chunks)) onEntry(entry, position + reader.offset);
+    return reader.rest;
+  };
+
+/** Decodes everything. Returns the name of a command that changes a whole database, if there is one. */
+async function validate(
+  { files }: Input,
+  { allowed, showsProgress, scratch }: RestoreOptions,
+): Promise<string | undefined> {
+  const progress = await startProgress(sizeOf(files), showsProgress);
+  let found: string | undefined;
+  try {
+    await visitFiles(files, {
+      onRdb: readRdb(scratch, (entry, position) => {
+        if (entry.type === 'key' && typeof entry.value !== 'string') entry.value.validate();
+        progress.update(position, 'validating');
+      }),
+      onCommands: (commands, position) => {
+        found ??= commands.map(({ args }) => wordAt(args, 0)).find((name) => OF_WHOLE_DATABASES.has(name));
+        progress.update(position, 'validating');
+      },
+      onTruncated: () => {
+        if (allowed.includes('truncation')) return;
+        throw new DcacheError('DATA_CORRUPT', 'the AOF is truncated; --allow truncation loads its complete commands');
+      },
+    });
+    return found?.toUpperCase();
+  } catch (error) {
+    if (!(error instanceof DcacheError)) throw error;
+    throw new DcacheError(error.code, `${error.message} (none of it was loaded)`, { cause: error });
+  } finally {
+    progress.stop();
+  }
+}
+
+function deleteNamedKeys({ files }: Input, { connection, scratch }: RestoreOptions): Promise<void> {
+  return withClient(connection, (client) => {
+    const writer = new RecordWriter(client);
+    let selected = 0;
+    let isInTransaction = false;
+    let keys: Uint8Array[] = [];
+    return visitFiles(files, {
+      onRdb: readRdb(scratch, () => undefined),
+      onCommands: async (commands) => {
+        // The keys of a transaction wait for its EXEC, which a truncated file may lack.
+        let complete = 0;
+        for (const { args } of commands) {
+          const name = wordAt(args, 0);
+          if (name === 'select') selected = Number(wordAt(args, 1));
+          if (name === 'multi' || name === 'exec') isInTransaction = name === 'multi';
+          for (const { database, key } of keysOf({ database: selected, name, args }) ?? [])
+            if (database >= 0 && database < DATABASES && key.length > 0) keys.push(keyIn(database, key));
+          if (!isInTransaction) complete = keys.length;
+        }
+        const storable = keys.slice(0, complete).filter(({ length }) => length <= LIMITS.maxKeyBytes);
+        keys = keys.slice(complete);
+        await forEachKey(storable, (key) => writer.delete(key));
+      },
+      // The load reports it.
+      onTruncated: () => undefined,
+    });
+  });
+}
+
+async function replay(input: Input, options: RestoreOptions): Promise<Restored> {
+  const { connection, leftOut } = options;
+  const target = await Target.open(connection);
+  let expiry: ReplayExpiry | undefined;
+  try {
+    expiry = await suspendExpiry({ connection, target, leftOut, onNote: (note) => process.stderr.write(`${note}\n`) });
+    const restored = await load(input, options, Replayer.ofFile(target, leftOut, expiry.shift), expiry);
+    await expiry.resume();
+    return restored;
+  } finally {
+    await expiry?.close();
+    target.close();
+  }
+}
+
+async function load(
+  { files }: Input,
+  { connection, leftOut, ttlMs, showsProgress, scratch }: RestoreOptions,
+  replayer?: Replayer,
+  expiry?: ReplayExpiry,
+): Promise<Restored> {
+  const restored: Restored = { loaded: 0, expired: 0, commands: 0 };
+  const ofFile = new FileLibraries();
+  const progress = await startProgress(sizeOf(files), showsProgress);
+  try {
+    await visitFiles(files, {
+      onRdb: async (chunks, position) => {
+        const onProgress = (bytes: number, keys: number): void => progress.update(position + bytes, `${keys} keys`);
+        const { loaded, expired, libraries, rest } = await loadRdb(chunks, {
+          connection,
+          leftOut,
+          scratch,
+          ttlMs,
+          mapExpiry: expiry?.shift,
+          keepsExpired: expiry !== undefined,
+          onProgress,
+        });
+        restored.loaded += loaded;
+        restored.expired += expired;
+        for (const code of libraries) ofFile.onLoaded(code);
+        return rest;
+      },
+      onCommands: async (commands, position) => {
+        await replayer?.apply(commands.flatMap((command) => ofFile.confine(command)));
+        restored.commands += commands.filter(({ args }) => !FRAMING.has(wordAt(args, 0))).length;
+        progress.update(position, `${restored.commands} commands`);
+      },
+      onTruncated: ({ name }) =>
+        leftOut.add('truncation', Buffer.from(name), 'its last command or transaction is incomplete'),
+    });
+    return restored;
+  } finally {
+    progress.stop();
+  }
+}

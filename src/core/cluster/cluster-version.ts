@@ -1,0 +1,134 @@
+/**
+ * This module defines the cluster version, which selects the formats in which nodes write log entries, snapshots and
+ * messages to each other. A reader decides by the bytes, and a writer by the version that it has applied, so releases
+ * can be mixed during a rolling upgrade.
+ *
+ * The version rises automatically once every member was last seen running a release that supports the next one, and it
+ * never falls. From then on, a release that does not support it is refused, both as a peer and on the data directories.
+ */
+import type { NodeId } from '../../base/ids.js';
+
+/**
+ * The features that each cluster version enables. Once a version has been released, any new format belongs to a new
+ * version. Readers of old formats stay, for data directories and messages alike, because a cluster of any release can
+ * be upgraded directly to this one. Code tests for a feature through base/features.ts.
+ */
+export const CLUSTER_VERSIONS = [
+  { version: 1, release: '0.1.0', switchesOn: 'the formats of the first release' },
+  {
+    version: 2,
+    release: '0.2.0',
+    switchesOn:
+      'protobuf heartbeats; the cluster version in the member list; transactions, decimal increments, value ' +
+      'ranges, absolute expiry times and TTL conditions; users; shard positions assigned by free memory, and ' +
+      'rebalancing; compressed values',
+  },
+  { version: 3, release: '0.2.0', switchesOn: 'hashes and scripts' },
+  {
+    version: 4,
+    release: '0.3.0',
+    switchesOn: 'a partition flush as one log entry; large values that raft mode does not evict while they are in use',
+  },
+  {
+    version: 5,
+    release: '0.3.0',
+    switchesOn:
+      'Redis databases 1 to 15; sets, sorted sets, lists and streams; collections of any size, deleted and ' +
+      'renamed through their head records; batched and time-sliced scripts; wait queues of blocked clients, ' +
+      'and key tracking; the keyspace notification setting; channel permissions; framed links between control ' +
+      'threads; incarnations that resume from disk',
+  },
+  {
+    version: 6,
+    release: '0.3.0',
+    switchesOn: 'one Append and one reply per peer and event-loop iteration, for all partitions',
+  },
+  {
+    version: 7,
+    release: '0.4.0',
+    switchesOn: [
+      'shutdown images that stay valid after a handover',
+      'the offset between log time and wall clock',
+      'indexed consumer groups, delivery limits and a memory reserve for consumers',
+      'content stamps of watched streams, empty keys that scripts declare, and scripts within transactions',
+    ].join('; '),
+  },
+  {
+    version: 8,
+    release: '0.4.0',
+    switchesOn:
+      'small records for large collections, compact sorted sets, and pushes and pops that write only the head of a list',
+  },
+  {
+    version: 9,
+    release: '0.4.0',
+    switchesOn:
+      'collection elements of up to 16 MiB; transactions across partitions; the commands of Valkey 9; ' +
+      'live settings; workers; less cleaning of small stores in raft mode',
+  },
+  {
+    version: 10,
+    release: '0.5.0',
+    switchesOn:
+      'staged batches, which make large commands, transactions and scripts atomic; ' +
+      'degraded reads of single records; recovery from the copies of removed nodes; min-replicas-to-write; pause-expiry; ' +
+      'appends that do not rewrite a large string',
+  },
+] as const satisfies readonly ClusterVersion[];
+
+export interface ClusterVersion {
+  readonly version: number;
+  /** The first release that supports the version. */
+  readonly release: string;
+  readonly switchesOn: string;
+}
+
+export const FIRST_CLUSTER_VERSION = 1;
+export const NEWEST_CLUSTER_VERSION: number = Math.max(...CLUSTER_VERSIONS.map(({ version }) => version));
+
+export function releaseOf(clusterVersion: number): string {
+  return CLUSTER_VERSIONS.find(({ version }) => version === clusterVersion)?.release ?? 'a later one';
+}
+
+export interface VersionPlan {
+  /** The version to which the cluster may rise; the current one while a member holds it back. */
+  readonly version: number;
+  /**
+   * The members that were last seen with a release that does not support the newest version, or have not been seen at
+   * all.
+   */
+  readonly heldBackBy: readonly NodeId[];
+}
+
+/** The part of the member list (members.ts) that this module reads. */
+interface VersionedMembers {
+  readonly version: number;
+  readonly list: readonly { readonly raftId: number; readonly nodeId: NodeId; readonly clientAddress: string }[];
+}
+
+/** @param newestOf Returns, by Raft id, the newest version that a member last reported to support. */
+export function planClusterVersion(
+  members: VersionedMembers,
+  newestOf: (raftId: number) => number | undefined,
+): VersionPlan {
+  // A founder that has never announced a client address never ran.
+  const known = members.list
+    .filter(({ clientAddress }) => clientAddress !== '')
+    .map(({ raftId, nodeId }) => ({ nodeId, newest: newestOf(raftId) ?? members.version }));
+  const version = Math.min(NEWEST_CLUSTER_VERSION, ...known.map(({ newest }) => newest));
+  const behind = known.filter(({ newest }) => newest < NEWEST_CLUSTER_VERSION);
+  return { version: Math.max(members.version, version), heldBackBy: behind.map(({ nodeId }) => nodeId) };
+}
+
+/** Whether the cluster version stays as it is, is about to rise, or depends on members that have not been seen. */
+export type VersionOutlook = 'settled' | 'rising' | 'unclear';
+
+/** @param newestOf See `planClusterVersion`. */
+export function versionOutlookOf(
+  members: VersionedMembers,
+  newestOf: (raftId: number) => number | undefined,
+): VersionOutlook {
+  if (members.version >= NEWEST_CLUSTER_VERSION) return 'settled';
+  if (planClusterVersion(members, newestOf).version > members.version) return 'rising';
+  return members.list.some(({ raftId }) => (newestOf(raftId) ?? Infinity) <= members.version) ? 'settled' : 'unclear';
+}

@@ -1,0 +1,78 @@
+/**
+ * This module encodes dictionaries and their commands for Raft log entries and snapshots. The bytes are stored on disk
+ * and sent on the wire, so any change needs a new format number.
+ *
+ *   command      := ENTRY_KIND.dictionaries format(1 byte) kind(1 byte) number [bytes]
+ *   dictionaries := format(1 byte) open next count (number bytes)*        (numbers: varint; bytes: length-prefixed)
+ */
+import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import { ByteWriter } from '../../../base/byte-writer.js';
+import { copyBytes } from '../../../base/bytes.js';
+import { ENTRY_KIND } from '../../../base/entry-kind.js';
+import { LIMITS } from '../../../base/limits.js';
+import { readFormat, readList, writeList } from '../field-codec.js';
+import type { Dictionaries, DictionaryCommand } from './dictionaries.js';
+
+const FORMAT = 1;
+const KIND = { 'open-dictionary': 1, 'close-dictionary': 2, 'drop-dictionary': 3 } as const;
+
+export function encodeDictionaryCommand(command: DictionaryCommand): Uint8Array<ArrayBuffer> {
+  const writer = new ByteWriter().uint8(ENTRY_KIND.dictionaries).uint8(FORMAT).uint8(KIND[command.type]);
+  writer.varint(command.number);
+  if (command.type === 'open-dictionary') writer.lengthAndBytes(command.bytes);
+  return writer.finish();
+}
+
+/** Decodes a dictionary command. Throws MalformedBytes on invalid input. */
+export function decodeDictionaryCommand(bytes: Uint8Array): DictionaryCommand {
+  const reader = new ByteReader(bytes);
+  if (reader.uint8() !== ENTRY_KIND.dictionaries) throw new MalformedBytes('not a dictionary command');
+  readFormat(reader, 'dictionary command', FORMAT);
+  const command = readCommand(reader);
+  reader.end();
+  return command;
+}
+
+function readCommand(reader: ByteReader): DictionaryCommand {
+  const kind = reader.uint8();
+  const number = readNumber(reader);
+  switch (kind) {
+    case KIND['open-dictionary']:
+      return { type: 'open-dictionary', number, bytes: readDictionary(reader) };
+    case KIND['close-dictionary']:
+      return { type: 'close-dictionary', number };
+    case KIND['drop-dictionary']:
+      return { type: 'drop-dictionary', number };
+    default:
+      throw new MalformedBytes(`dictionary command of unknown kind ${kind}`);
+  }
+}
+
+export function encodeDictionaries({ list, open, next }: Dictionaries): Uint8Array<ArrayBuffer> {
+  const writer = new ByteWriter().uint8(FORMAT).varint(open).varint(next);
+  writeList(writer, list, ({ number, bytes }) => writer.varint(number).lengthAndBytes(bytes));
+  return writer.finish();
+}
+
+/** Decodes the dictionaries of a snapshot. Throws MalformedBytes on invalid input. */
+export function decodeDictionaries(bytes: Uint8Array): Dictionaries {
+  const reader = new ByteReader(bytes);
+  readFormat(reader, 'list of dictionaries', FORMAT);
+  const open = reader.varint();
+  const next = readNumber(reader);
+  const list = readList(reader, () => ({ number: readNumber(reader), bytes: readDictionary(reader) }));
+  reader.end();
+  return { list, open, next };
+}
+
+function readNumber(reader: ByteReader): number {
+  const number = reader.varint();
+  if (number === 0) throw new MalformedBytes('dictionaries are counted from 1');
+  return number;
+}
+
+function readDictionary(reader: ByteReader): Uint8Array {
+  const bytes = copyBytes(reader.lengthAndBytes());
+  if (bytes.length > LIMITS.maxDictionaryBytes) throw new MalformedBytes(`a dictionary of ${bytes.length} bytes`);
+  return bytes;
+}

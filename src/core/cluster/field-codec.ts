@@ -1,0 +1,73 @@
+/**
+ * This module encodes the fields that the formats of the cluster module share. Every reader throws MalformedBytes on
+ * invalid input.
+ */
+import { MalformedBytes, type ByteReader } from '../../base/byte-reader.js';
+import type { ByteWriter } from '../../base/byte-writer.js';
+import { isIncarnation, isNodeId, type Incarnation, type NodeId } from '../../base/ids.js';
+import type { GroupMember } from './map/cluster-map.js';
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+
+export function writeNodeId(writer: ByteWriter, nodeId: NodeId): void {
+  writer.lengthAndBytes(encoder.encode(nodeId));
+}
+
+export function writeText(writer: ByteWriter, text: string): void {
+  writer.lengthAndBytes(encoder.encode(text));
+}
+
+/** Reads a string. Invalid UTF-8 becomes replacement characters. */
+export function readText(reader: ByteReader): string {
+  return decoder.decode(reader.lengthAndBytes());
+}
+
+export function readNodeId(reader: ByteReader): NodeId {
+  const text = readText(reader);
+  if (!isNodeId(text)) throw new MalformedBytes('not a node id');
+  return text;
+}
+
+export function readIncarnation(reader: ByteReader): Incarnation {
+  const number = reader.varint();
+  if (!isIncarnation(number)) throw new MalformedBytes('not an incarnation');
+  return number;
+}
+
+export function writeMember(writer: ByteWriter, { nodeId, incarnation }: GroupMember): void {
+  writeNodeId(writer, nodeId);
+  writer.varint(incarnation);
+}
+
+export function readMember(reader: ByteReader): GroupMember {
+  return { nodeId: readNodeId(reader), incarnation: readIncarnation(reader) };
+}
+
+/** Reads a byte that must be 0 or 1. */
+export function readFlag(reader: ByteReader, what: string): boolean {
+  const flag = reader.uint8();
+  if (flag > 1) throw new MalformedBytes(`${what} is ${flag}, neither 0 nor 1`);
+  return flag === 1;
+}
+
+/** Writes the length of the list, followed by its items. */
+export function writeList<T>(writer: ByteWriter, list: readonly T[], write: (item: T) => void): void {
+  writer.varint(list.length);
+  for (const item of list) write(item);
+}
+
+export function readList<T>(reader: ByteReader, read: () => T): T[] {
+  const count = reader.varint();
+  // Every item takes at least a byte, so a wrong count is detected before any allocation.
+  if (count > reader.remaining) throw new MalformedBytes(`a list of ${count} in ${reader.remaining} bytes`);
+  return Array.from({ length: count }, read);
+}
+
+/** @param newest The newest supported format; `oldest` by default. */
+export function readFormat(reader: ByteReader, what: string, oldest: number, newest = oldest): number {
+  const format = reader.uint8();
+  if (format >= oldest && format <= newest) return format;
+  const known = newest === oldest ? `${newest}` : `${oldest} to ${newest}`;
+  throw new MalformedBytes(`${what} of format ${format}, this version reads ${known}`);
+}

@@ -1,0 +1,156 @@
+/**
+ * This module is the Raft leader's side of leases (docs/internals/replication.md, I4 b and c). It decides for each
+ * heartbeat whether to grant a lease, tracks until when each incarnation may hold one, and asks primaries to relinquish
+ * groups. The ledger starts empty in every term. It does not contain an earlier leader's grants, which is why
+ * map-planner.ts observes a quiet period (I4 d).
+ *
+ * A lease covers all groups except those that it lists (I4 f): a group with too few members to continue, and a group
+ * that the node has not relinquished one lease duration after being asked to. The node then gets no lease for that
+ * group until the group has a new epoch, and its leases for other groups continue.
+ */
+import type { NodeId } from '../../../base/ids.js';
+import { sameMember, type ClusterMap, type Group, type GroupMember } from '../map/cluster-map.js';
+import { withDrift, type EccTimings } from './ecc-timings.js';
+import type { Heartbeat, HeartbeatReply } from './heartbeat.js';
+
+/** A request that `member` stop serving as a primary of `group` in `epoch`. */
+export interface LetGoRequest {
+  readonly member: GroupMember;
+  readonly group: number;
+  readonly epoch: number;
+}
+
+export interface Lease {
+  readonly member: GroupMember;
+  /**
+   * The end of the lease on the leader's clock, including drift. After it, the node serves nothing under any grant of
+   * this leader.
+   */
+  readonly endMs: number;
+  /** For each group that the latest grant excluded, the end of the last grant that covered it. */
+  readonly earlierEndsMs: ReadonlyMap<number, number>;
+}
+
+/** Returns when the member's right to serve the group expires. */
+export function leaseEndMs({ endMs, earlierEndsMs }: Lease, group: number): number {
+  return earlierEndsMs.get(group) ?? endMs;
+}
+
+/** What the leader knows when it answers a heartbeat. */
+export interface GrantContext {
+  readonly nowMs: number;
+  /** Latest T such that a quorum has acknowledged a message sent at or after T. */
+  readonly quorumContactMs: number;
+  /** The Raft index of the leader's last log entry, committed or not. */
+  readonly lastLogIndex: number;
+  /** Nodes that have been heard from within heartbeatTimeoutMs, the sender included. */
+  readonly aliveNodes: ReadonlySet<NodeId>;
+  readonly map: ClusterMap;
+  /**
+   * The groups in which the sender holds a shard position or is taking one over. It serves as soon as it has the
+   * position.
+   */
+  readonly held: readonly Group[];
+}
+
+interface Asked {
+  readonly request: LetGoRequest;
+  readonly sinceMs: number;
+  /** Whether leases are withheld for the group. It stays set until the group has a new epoch. */
+  readonly overdue: boolean;
+}
+
+/** The lease fields of a heartbeat reply. */
+export type LeaseAnswer = Omit<HeartbeatReply, 'term' | 'troubles' | 'handOver' | 'leaveRefused' | 'unreachable'>;
+
+export class LeaseLedger {
+  private readonly timings: EccTimings;
+  /** The active leases, and those that have expired since the last heartbeat. */
+  private running: readonly Lease[] = [];
+  private asked: readonly Asked[] = [];
+
+  constructor(timings: EccTimings) {
+    this.timings = timings;
+  }
+
+  /** Returns the leases that may be in force at `nowMs`. */
+  leases(nowMs: number): readonly Lease[] {
+    return this.running.filter(({ endMs }) => endMs > nowMs);
+  }
+
+  /** The requests that were not obeyed in time. These members get no lease for the group until it has a new epoch. */
+  get overdue(): readonly LetGoRequest[] {
+    return this.asked.filter(({ overdue }) => overdue).map(({ request }) => request);
+  }
+
+  /**
+   * Sets which members must relinquish which groups, according to the newest plan. Requests that are no longer made are
+   * dropped unless they are overdue. Requests for an epoch other than the map's are settled.
+   */
+  ask(requests: readonly LetGoRequest[], map: ClusterMap, nowMs: number): void {
+    const isOpen = ({ group, epoch }: LetGoRequest): boolean => map.groups[group]?.epoch === epoch;
+    const kept = this.asked.filter(
+      ({ request, overdue }) => isOpen(request) && (overdue || requests.some((other) => sameRequest(request, other))),
+    );
+    const isKept = (request: LetGoRequest): boolean => kept.some((known) => sameRequest(known.request, request));
+    const added = requests
+      .filter((request) => isOpen(request) && !isKept(request))
+      .map((request): Asked => ({ request, sinceMs: nowMs, overdue: false }));
+    this.asked = [...kept, ...added];
+  }
+
+  /** Returns the reply to a heartbeat, and records any lease that it grants. */
+  answer(heartbeat: Heartbeat, context: GrantContext): LeaseAnswer {
+    const mine = this.renewAsked(heartbeat, context.nowMs);
+    const { incarnation, sequence } = heartbeat;
+    const letGo = mine.map(({ request: { group, epoch } }) => ({ group, epoch }));
+    const reply = { incarnation, sequence, mapIndex: context.lastLogIndex, letGo };
+    const overdue = mine.flatMap((asked) => (asked.overdue ? [asked.request.group] : []));
+    const exceptGroups = exceptionsFor(context, overdue);
+    const contactIsOld = context.nowMs - context.quorumContactMs >= this.timings.minElectionTimeoutMs;
+    if (contactIsOld || exceptGroups === undefined) return { ...reply, exceptGroups: [], leaseMs: 0 };
+    this.enter(heartbeat, context.nowMs, exceptGroups);
+    return { ...reply, exceptGroups, leaseMs: this.timings.leaseMs };
+  }
+
+  /** Marks the requests that the sender has not obeyed in time as overdue, and returns all requests to that sender. */
+  private renewAsked(heartbeat: Heartbeat, nowMs: number): readonly Asked[] {
+    const hasLetGo = ({ group, epoch }: LetGoRequest): boolean =>
+      heartbeat.letGo.some((given) => given.group === group && given.epoch === epoch);
+    this.asked = this.asked.map((asked) => {
+      if (asked.overdue || !sameMember(asked.request.member, heartbeat) || hasLetGo(asked.request)) return asked;
+      return { ...asked, overdue: nowMs - asked.sinceMs >= this.timings.leaseMs };
+    });
+    return this.asked.filter(({ request }) => sameMember(request.member, heartbeat));
+  }
+
+  private enter({ nodeId, incarnation }: Heartbeat, nowMs: number, exceptGroups: readonly number[]): void {
+    const member = { nodeId, incarnation };
+    const running = this.leases(nowMs);
+    const before = running.find((lease) => sameMember(lease.member, member));
+    const earlierEndsMs = new Map(exceptGroups.map((group) => [group, before ? leaseEndMs(before, group) : 0]));
+    // The clock does not go back, so the newest grant ends last.
+    const endMs = nowMs + withDrift(this.timings, this.timings.leaseMs);
+    this.running = [...running.filter((lease) => lease !== before), { member, endMs, earlierEndsMs }];
+  }
+}
+
+/**
+ * Returns the groups that a lease for the sender would exclude (I4(b) and (f)). Returns undefined if it would cover no
+ * group, because a node that holds nothing needs no lease.
+ * @param overdue The groups that the sender has not relinquished in time.
+ */
+function exceptionsFor(
+  { aliveNodes, map, held }: GrantContext,
+  overdue: readonly number[],
+): readonly number[] | undefined {
+  const alive = (holders: readonly NodeId[]): number => holders.filter((holder) => aliveNodes.has(holder)).length;
+  const isLeftOut = ({ id, holders }: Group): boolean => alive(holders) < map.k || overdue.includes(id);
+  if (held.every(isLeftOut)) return undefined;
+  const leftOut = held.filter(isLeftOut).map(({ id }) => id);
+  return [...new Set([...leftOut, ...overdue])].sort((a, b) => a - b);
+}
+
+function sameRequest(a: LetGoRequest, b: LetGoRequest): boolean {
+  return a.group === b.group && a.epoch === b.epoch && sameMember(a.member, b.member);
+}

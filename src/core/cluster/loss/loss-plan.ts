@@ -1,0 +1,207 @@
+/**
+ * This module detects groups that have lost more than the code tolerates, and plans the command that declares the loss
+ * (docs/internals/replication.md). It is pure: its inputs are the map and the Raft leader's observations.
+ *
+ * A group is *unavailable* while fewer of its in-sync members are up than it needs (`neededMembers`). No member can
+ * leave it then, so all stay in. A member *may return* while no newer incarnation of its node has been heard and the
+ * node still belongs to the cluster. A member whose process has exited, or whose node was permanently removed, cannot
+ * return unless its copy is on the node's disk (resume-plan.ts). The group is *lost* when too few members are up or may
+ * return.
+ *
+ * A group is *damaged* when all its in-sync members are up and one of them reports that it is primary for data that no
+ * node can decode. More of a stripe is then wrong or missing than its parity tolerates, because a bit flipped in a
+ * shard while a segment was unavailable. A damaged group counts as lost. Declaring that loss removes no member, and the
+ * reporting node waits for it before it abandons the segment (actors/recovery/loss-sweep.ts).
+ *
+ * Only a lost group can be declared (accept-loss): when an operator has requested it for exactly that epoch, or
+ * automatically under `--on-loss reset`. All members that are up stay. A member that does not respond leaves, even if
+ * it may return. Its lease must have expired (I4 c), and if it does come back, it finds itself out of the group and
+ * rejoins empty. An operator's request applies to one epoch. A new leader does not know of it, and the operator is
+ * informed of that.
+ */
+import type { NodeId } from '../../../base/ids.js';
+import type { UnavailableGroup } from '../leases/heartbeat.js';
+import {
+  departedMembers,
+  neededMembers,
+  sameMember,
+  type ClusterMap,
+  type Group,
+  type GroupMember,
+} from '../map/cluster-map.js';
+import { departedThatMayReturn, mayReturn } from '../map/former-members.js';
+import type { MapCommand } from '../map/map-commands.js';
+import { isAlive, isGone, hasLeaseExpired, incarnations, type Observations } from '../map/observations.js';
+import { isSalvageable, planSalvage, type RollBackSource, rollBackSources } from './retained-plan.js';
+import { successorOf, journalsToRollBackTo } from './saved-copies.js';
+
+/** What declaring a loss would do to one data position. */
+export type PositionFate =
+  /** The position's holder is up, so nothing is lost. */
+  | 'kept'
+  /** A parity holder becomes primary. The newest writes and whatever the survivors can still decode are kept. */
+  | 'decoded'
+  /** No survivor knows anything of the partition, so it restarts empty. */
+  | 'emptied'
+  /** It returns to the older state of a removed node instead, at the operator's request. */
+  | 'rolled-back';
+
+/** What declaring the loss of a group would do now. */
+export interface LossPreview extends UnavailableGroup {
+  readonly survivors: readonly GroupMember[];
+  /** The fate of each data position. */
+  readonly fates: readonly PositionFate[];
+  /**
+   * The holders that are down and whose positions would restart empty. The loss cannot be declared until they are up.
+   */
+  readonly missing: readonly NodeId[];
+  /** The holders of the data positions. */
+  readonly dataHolders: readonly NodeId[];
+  /** The copies to which positions can be rolled back instead of restarting empty. */
+  readonly sources: readonly RollBackSource[];
+}
+
+/** The number of heartbeat timeouts for which a silent member is awaited under `--on-loss reset`. */
+const RESET_WAIT_TIMEOUTS = 10;
+
+/** @param groups The groups to examine. */
+export function unavailableGroupsOf(
+  { k, groups: all }: ClusterMap,
+  observed: Observations,
+  groups: readonly Group[] = all,
+): readonly UnavailableGroup[] {
+  return groups.flatMap((group) => {
+    const trouble = unavailabilityOf(group, k, observed);
+    // A salvage is a failover, for which requests wait.
+    return trouble === undefined || isSalvageable(group, k, trouble, observed) ? [] : trouble;
+  });
+}
+
+/** Describes why the group is unavailable, or returns undefined while it has enough members up. */
+export function unavailabilityOf(group: Group, k: number, observed: Observations): UnavailableGroup | undefined {
+  const down = group.inSync.filter(
+    (member) => isGone(observed, member) && successorOf(observed, group, member) === undefined,
+  );
+  const needed = neededMembers(group, k);
+  if (group.inSync.length - down.length >= needed) return undefined;
+  const departed = departedThatMayReturn(group, observed);
+  const absent = departed.filter((member) => successorOf(observed, group, member) === undefined);
+  const returned = departed.length - absent.length;
+  if (group.inSync.length - down.length + returned >= needed) return undefined;
+  const over = down.filter((member) => !mayReturn(observed, group, member)).map(({ nodeId }) => nodeId);
+  const silent = [...down.filter((member) => mayReturn(observed, group, member)), ...absent].map(
+    ({ nodeId }) => nodeId,
+  );
+  // A departed member that is absent does not count here, so that an operator can declare the loss without it.
+  const isLost = group.inSync.length - over.length + returned < needed && !isUndoDue(group, k, observed);
+  return { group: group.id, epoch: group.epoch, over, silent, isLost };
+}
+
+/** Returns whether too few members are up or may return, and enough of their journals have been read (I32). */
+export function isUndoDue(group: Group, k: number, observed: Observations): boolean {
+  if (journalsToRollBackTo(observed, group, k).length === 0) return false;
+  const whole = group.inSync.filter((member) => mayReturn(observed, group, member));
+  const returned = departedMembers(group).filter((member) => successorOf(observed, group, member) !== undefined);
+  return whole.length + returned.length < neededMembers(group, k);
+}
+
+/** Returns undefined unless the group is lost, which includes damaged. */
+function lossOf(group: Group, k: number, observed: Observations): UnavailableGroup | undefined {
+  const trouble = unavailabilityOf(group, k, observed);
+  if (trouble !== undefined) return trouble.isLost && !isSalvageable(group, k, trouble, observed) ? trouble : undefined;
+  if (!group.inSync.every((member) => incarnations(observed, member))) return undefined;
+  const { id, epoch, inSync } = group;
+  const isDamaged = inSync.some(({ nodeId }) =>
+    observed.nodes.get(nodeId)?.heartbeat.damaged.some((reported) => reported.group === id && reported.epoch === epoch),
+  );
+  return isDamaged ? { group: id, epoch, over: [], silent: [], isLost: true } : undefined;
+}
+
+/** Returns what declaring the loss of each lost group would do. */
+export function previewLosses(map: ClusterMap, observed: Observations): readonly LossPreview[] {
+  return map.groups.flatMap((group) => {
+    const trouble = lossOf(group, map.k, observed);
+    return trouble === undefined ? [] : [previewLoss(group, map.k, trouble, observed)];
+  });
+}
+
+function previewLoss(group: Group, k: number, trouble: UnavailableGroup, observed: Observations): LossPreview {
+  const survivors = group.inSync.filter((member) => !isGone(observed, member));
+  const stays = (nodeId: NodeId): boolean => survivors.some((member) => member.nodeId === nodeId);
+  const keepsIndexes = group.holders.slice(k).some(stays);
+  const dataHolders = group.holders.slice(0, k);
+  // The owner of the damaged shards is unknown here.
+  const isDamaged = survivors.length === group.inSync.length;
+  const fates = dataHolders.map((holder) => {
+    if (isDamaged) return 'decoded';
+    return stays(holder) ? 'kept' : keepsIndexes ? 'decoded' : 'emptied';
+  });
+  const missing = dataHolders.filter((holder, position) => fates[position] === 'emptied' && !isAlive(observed, holder));
+  return { ...trouble, survivors, fates, missing, dataHolders, sources: rollBackSources(group, k, observed) };
+}
+
+/**
+ * Returns the effect of the operator's choice, with only the chosen sources, or undefined if `joinIndexes` does not name
+ * exactly the copies on offer.
+ */
+export function withRollBack(loss: LossPreview, joinIndexes: readonly number[] = []): LossPreview | undefined {
+  if (joinIndexes.length === 0) return { ...loss, sources: [] };
+  const { sources, dataHolders } = loss;
+  const areNamed = sources.every(({ ready }) => ready !== undefined && joinIndexes.includes(ready.learner.joinIndex));
+  if (!areNamed || sources.length !== new Set(joinIndexes).size) return undefined;
+  const restored = sources.flatMap(({ partitions }) => partitions.map(({ position }) => position));
+  const fates = loss.fates.map((fate, position) => (restored.includes(position) ? 'rolled-back' : fate));
+  return { ...loss, fates, missing: loss.missing.filter((nodeId) => fates[dataHolders.indexOf(nodeId)] === 'emptied') };
+}
+
+/** Returns the command by which a lost group continues without a loss, if it can (I61). */
+export function planAvoidLoss({ k }: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
+  const trouble = unavailabilityOf(group, k, observed);
+  return trouble !== undefined && isSalvageable(group, k, trouble, observed)
+    ? planSalvage(group, trouble, observed)
+    : undefined;
+}
+
+/**
+ * Returns the command that declares the loss, or undefined unless the group is lost, the declaration is authorized, and
+ * all preconditions hold.
+ */
+export function planAcceptLoss(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
+  const trouble = lossOf(group, map.k, observed);
+  if (trouble === undefined) return undefined;
+  const asked = observed.acceptedLosses.find(({ group: id, epoch }) => id === group.id && epoch === group.epoch);
+  if (asked === undefined && !isResetDue(group, map.k, trouble, observed)) return undefined;
+  const decided = withRollBack(previewLoss(group, map.k, trouble, observed), asked?.rollBackTo);
+  if (decided === undefined) return undefined;
+  const { survivors, fates, missing, sources } = decided;
+  const isUnheard = survivors.some((member) => !incarnations(observed, member));
+  const leaves = group.inSync.filter((member) => !survivors.some((other) => sameMember(other, member)));
+  const leasesRun = leaves.some((member) => !hasLeaseExpired(observed, group, member));
+  if (isUnheard || leasesRun || missing.length > 0) return undefined;
+  const beginners = group.holders.slice(0, map.k).flatMap((nodeId, position) => {
+    const incarnation = observed.nodes.get(nodeId)?.incarnation;
+    return fates[position] === 'emptied' && incarnation !== undefined ? [{ nodeId, incarnation }] : [];
+  });
+  const command = { type: 'accept-loss', group: group.id, epoch: group.epoch, survivors, beginners } as const;
+  const promoted = sources.flatMap(({ ready }) => ready ?? []);
+  if (promoted.length === 0) return command;
+  const joinIndexes = promoted.map(({ learner }) => learner.joinIndex);
+  return { ...command, rollBack: { joinIndexes, declarations: promoted.flatMap(({ declarations }) => declarations) } };
+}
+
+/** Returns the command that acknowledges the group's last loss, or undefined unless an operator has acknowledged it. */
+export function planAcknowledgement(group: Group, { acknowledgedLosses }: Observations): MapCommand | undefined {
+  const { id, loss, lossGeneration } = group;
+  const isNoted = acknowledgedLosses.some((noted) => noted.group === id && noted.lossGeneration === lossGeneration);
+  return isNoted && loss !== 'none' ? { type: 'acknowledge-loss', group: id, lossGeneration } : undefined;
+}
+
+function isResetDue(group: Group, k: number, { over, silent }: UnavailableGroup, observed: Observations): boolean {
+  // Only an operator gives up a group that departed members could still complete with their images.
+  const departed = departedThatMayReturn(group, observed).length;
+  if (over.length > 0 && group.inSync.length - over.length + departed >= neededMembers(group, k)) return false;
+  const { nowMs, leadsSinceMs, nodes, timings, lossPolicy } = observed;
+  const maxWaitMs = RESET_WAIT_TIMEOUTS * timings.heartbeatTimeoutMs;
+  const isAwaited = silent.some((id) => nowMs - (nodes.get(id)?.lastHeardMs ?? leadsSinceMs) < maxWaitMs);
+  return lossPolicy === 'reset' && !isAwaited;
+}

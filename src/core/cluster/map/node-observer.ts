@@ -1,0 +1,426 @@
+/**
+ * This module builds the Raft leader's view of the nodes from their heartbeats. It supplies the planner's observations,
+ * and the heartbeat replies with their leases. A new observer is created for each term of leadership, when the node
+ * learns that it is the leader.
+ */
+import { MAX_TIMEOUT_FACTOR, AdaptiveTimeout } from '../../../base/adaptive-timeout.js';
+import type { Incarnation, NodeId } from '../../../base/ids.js';
+import type { Code } from '../code-layout.js';
+import type { EccTimings } from '../leases/ecc-timings.js';
+import { type UnavailableGroup, type Heartbeat, type HeartbeatReply, sameRequests } from '../leases/heartbeat.js';
+import { LeaseLedger, type LetGoRequest } from '../leases/lease-ledger.js';
+import { type LossPreview, previewLosses, unavailableGroupsOf } from '../loss/loss-plan.js';
+import type { LossPolicy } from '../loss/losses.js';
+import type { WorkerLocations } from '../membership/machines.js';
+import { moveReason } from '../placement/move-plan.js';
+import {
+  isStoppedWithOthers,
+  type NextReturn,
+  nextReturns,
+  planHandOver,
+  rememberRequest,
+  restlessGroups,
+} from '../placement/planned-hand-over.js';
+import { groupsByNode } from '../placement/shard-counts.js';
+import { type ClusterMap, EMPTY_MAP, type Group } from './cluster-map.js';
+import { disconnectionsOf } from './disconnections.js';
+import { unreachablePrimaries } from './link-failures.js';
+import type { MapCommand } from './map-commands.js';
+import { planLetGo, planMapChanges } from './map-planner.js';
+import {
+  type AcceptedLoss,
+  type HandOverRequest,
+  isAlive,
+  isSilent,
+  type LossName,
+  type NodeObservation,
+  type Observations,
+} from './observations.js';
+
+/**
+ * The number of earlier incarnations remembered per node, so that a long-delayed heartbeat from one of them is ignored.
+ */
+const MAX_EARLIER_INCARNATIONS = 16;
+
+/**
+ * The share of the heartbeat interval for which replies reuse one outlook, unless something changes. In a small
+ * cluster, heartbeats arrive no more often than that.
+ */
+const OUTLOOK_SHARE = 0.2;
+
+/** The planning budget in groups per millisecond, assuming that many of them need attention. */
+const GROUPS_PER_MS = 50;
+
+/** How long the leader remembers that a node was late. */
+const REMEMBERED_MS = 60_000;
+
+export interface NodeObserverDeps {
+  readonly timings: EccTimings;
+  readonly code: Code;
+  /** The number of groups per node for a new cluster. */
+  readonly groupsPerNode: number;
+  readonly leadsSinceMs: number;
+  /** The leader's term. */
+  readonly term: number;
+  /**
+   * The timeout factor for nodes that this leader has not heard from yet. They are awaited as long as they waited for
+   * it.
+   */
+  readonly patience: number;
+  readonly lossPolicy: LossPolicy;
+  /** See the field of the same name in Observations. */
+  readonly replaceAfterMs: number;
+  /** Returns the nodes that belong to the cluster. An empty list means that they are not known. */
+  readonly members: () => readonly NodeId[];
+  readonly workers?: (() => WorkerLocations) | undefined;
+  readonly clusterVersion: () => number;
+}
+
+export class NodeObserver {
+  private readonly timings: EccTimings;
+  private readonly code: Code;
+  private readonly groupsPerNode: number;
+  private readonly lossPolicy: LossPolicy;
+  private readonly replaceAfterMs: number;
+  private readonly workers: NodeObserverDeps['workers'];
+  private readonly members: () => readonly NodeId[];
+  private readonly clusterVersion: () => number;
+  private readonly moves = new MoveAttempts();
+  private acceptedLosses: readonly AcceptedLoss[] = [];
+  private acknowledgedLosses: readonly LossName[] = [];
+  private readonly emptying = new Set<NodeId>();
+  private readonly removing = new Set<NodeId>();
+  private readonly leadsSinceMs: number;
+  private readonly term: number;
+  private readonly ledger: LeaseLedger;
+  private readonly nodes = new Map<NodeId, NodeObservation>();
+  private readonly earlierIncarnations = new Map<NodeId, readonly Incarnation[]>();
+  private readonly patience = new Map<NodeId, AdaptiveTimeout>();
+  private readonly firstSilenceLimitMs: number;
+  private map: ClusterMap = EMPTY_MAP;
+  private held: ReadonlyMap<NodeId, readonly Group[]> = new Map();
+  private mapIndex = 0;
+  private epochsSinceMs: readonly number[] = [];
+  private asked: HandOverRequest | undefined;
+  /** The cached outlook; undefined after a change. */
+  private outlook: Outlook | undefined;
+  private plannedAtMs = -Infinity;
+  private awakeSinceMs: number;
+  private lastAwakeMs: number;
+
+  constructor(deps: NodeObserverDeps) {
+    this.timings = deps.timings;
+    this.code = deps.code;
+    this.groupsPerNode = deps.groupsPerNode;
+    this.lossPolicy = deps.lossPolicy;
+    this.replaceAfterMs = deps.replaceAfterMs;
+    this.members = deps.members;
+    this.workers = deps.workers;
+    this.clusterVersion = deps.clusterVersion;
+    this.leadsSinceMs = deps.leadsSinceMs;
+    this.awakeSinceMs = deps.leadsSinceMs;
+    this.lastAwakeMs = deps.leadsSinceMs;
+    this.firstSilenceLimitMs = deps.timings.heartbeatTimeoutMs * deps.patience;
+    this.term = deps.term;
+    this.ledger = new LeaseLedger(deps.timings);
+  }
+
+  /**
+   * Sets the applied map. Call it before anything else, and whenever the map changes.
+   * @param index The Raft index up to which the log has been applied, or 0 if it is unknown because the map predates
+   *   this leader.
+   */
+  onMap(map: ClusterMap, nowMs: number, index: number): void {
+    if (map !== this.map) {
+      this.mapIndex = index;
+      this.held = groupsByNode(map);
+    }
+    this.epochsSinceMs = map.groups.map(({ id, epoch }) =>
+      this.map.groups[id]?.epoch === epoch ? (this.epochsSinceMs[id] ?? nowMs) : nowMs,
+    );
+    this.moves.onMap(this.map, map, nowMs);
+    this.map = map;
+    this.outlook = undefined;
+  }
+
+  /** Returns whether the heartbeat contains something new that a map change or a reply may be waiting for. */
+  isSignificant(heartbeat: Heartbeat, nowMs: number): boolean {
+    const known = this.nodes.get(heartbeat.nodeId);
+    if (known?.incarnation !== heartbeat.incarnation || !sameRequests(known.heartbeat, heartbeat)) return true;
+    return nowMs - known.lastHeardMs >= known.silenceLimitMs;
+  }
+
+  /**
+   * Returns the reply to a heartbeat, or undefined if it comes from a superseded incarnation.
+   *
+   * @param quorumContactMs The latest T such that a quorum has acknowledged a message sent at or after T.
+   * @param lastLogIndex The Raft index of the leader's last entry, committed or not.
+   * @param inProgress The groups that a command in the log will change. No node needs to relinquish them yet.
+   */
+  onHeartbeat(
+    heartbeat: Heartbeat,
+    context: {
+      readonly nowMs: number;
+      readonly quorumContactMs: number;
+      readonly lastLogIndex: number;
+      readonly inProgress: ReadonlySet<number>;
+    },
+  ): HeartbeatReply | undefined {
+    this.onAwake(context.nowMs);
+    const { nodeId, incarnation } = heartbeat;
+    const known = this.nodes.get(nodeId);
+    const earlier = this.earlierIncarnations.get(nodeId) ?? [];
+    const isOver = earlier.includes(incarnation);
+    if (isOver) return undefined;
+    const isProven = heartbeat.answeredIn === this.term;
+    if (known?.incarnation !== incarnation && !isProven && !this.isExpected(heartbeat)) {
+      // The heartbeat may predate a restart of its node, so nothing is concluded until the node has received this
+      // reply.
+      const { sequence } = heartbeat;
+      const { lastLogIndex: mapIndex } = context;
+      const nothing = { leaseMs: 0, exceptGroups: [], letGo: [], troubles: [], handOver: [], leaveRefused: false };
+      return { ...nothing, unreachable: [], incarnation, sequence, term: this.term, mapIndex };
+    }
+    const isNewIncarnation = known !== undefined && known.incarnation !== incarnation;
+    if (isNewIncarnation)
+      this.earlierIncarnations.set(nodeId, [known.incarnation, ...earlier].slice(0, MAX_EARLIER_INCARNATIONS));
+    const isFresh = this.outlook !== undefined && context.nowMs - this.outlook.atMs < this.groupsPause;
+    if (!isFresh && this.isSignificant(heartbeat, context.nowMs)) this.outlook = undefined;
+    const isOvertaken = known?.incarnation === incarnation && known.heartbeat.sequence > heartbeat.sequence;
+    if (!isOvertaken) {
+      const silenceLimitMs = this.silenceLimitOf(heartbeat, context.nowMs);
+      const sinceMs = known === undefined || isNewIncarnation ? context.nowMs : known.sinceMs;
+      const disconnections = disconnectionsOf(heartbeat, this.nodes, context.nowMs);
+      const lastHeardMs = context.nowMs;
+      this.nodes.set(nodeId, { incarnation, heartbeat, sinceMs, lastHeardMs, silenceLimitMs, disconnections });
+    }
+
+    const observed = this.observations(context.nowMs);
+    const { aliveNodes, troubles, returns, unreachable } = this.check(observed);
+    const held = this.held.get(nodeId) ?? [];
+    const answer = this.ledger.answer(heartbeat, { ...context, aliveNodes, map: this.map, held });
+    const member = { nodeId, incarnation };
+    const asked = planHandOver(this.map, observed, member, returns);
+    const handOver = asked.filter(({ group }) => !context.inProgress.has(group));
+    if (handOver.length > 0) {
+      const together = returns.map(({ group: { id, epoch } }) => ({ group: id, epoch }));
+      this.asked = rememberRequest(this.map, observed, together.length > 0 ? together : handOver);
+    }
+    return {
+      ...answer,
+      term: this.term,
+      troubles,
+      unreachable: unreachable.get(nodeId) ?? [],
+      handOver,
+      leaveRefused: isStoppedWithOthers(this.map, observed, member),
+    };
+  }
+
+  private check(observed: Observations): Outlook {
+    const { outlook, timings } = this;
+    if (outlook !== undefined && observed.nowMs - outlook.atMs < timings.heartbeatMs * OUTLOOK_SHARE) return outlook;
+    const next = outlookOf(this.map, observed);
+    this.ledger.ask(next.letGo, this.map, observed.nowMs);
+    this.outlook = next;
+    return next;
+  }
+
+  /**
+   * The interval in milliseconds between two scans of all groups for changes: about ten times the duration of a scan.
+   */
+  private get groupsPause(): number {
+    return Math.floor(this.map.groups.length / GROUPS_PER_MS);
+  }
+
+  private onAwake(nowMs: number): void {
+    if (nowMs - this.lastAwakeMs >= this.timings.heartbeatTimeoutMs) this.awakeSinceMs = nowMs;
+    this.lastAwakeMs = nowMs;
+  }
+
+  /** Returns the node's silence timeout from now on. Must be called before the heartbeat is recorded. */
+  private silenceLimitOf({ nodeId, incarnation }: Heartbeat, nowMs: number): number {
+    const known = this.nodes.get(nodeId);
+    const usualMs = this.timings.heartbeatTimeoutMs;
+    const patience = this.patience.get(nodeId) ?? new AdaptiveTimeout(usualMs, MAX_TIMEOUT_FACTOR, REMEMBERED_MS);
+    this.patience.set(nodeId, patience);
+    if (known?.incarnation === incarnation) patience.onHeardAfter(nowMs - known.lastHeardMs, nowMs);
+    return patience.limit(nowMs);
+  }
+
+  /**
+   * Returns whether this is the node's first heartbeat and comes from the incarnation in the map, if the map has one.
+   */
+  private isExpected({ nodeId, incarnation }: Heartbeat): boolean {
+    if (this.nodes.has(nodeId)) return false;
+    return this.map.groups.every(({ inSync, joining }) =>
+      [...inSync, ...joining].every((member) => member.nodeId !== nodeId || member.incarnation === incarnation),
+    );
+  }
+
+  /** Returns the groups that have too few members up. */
+  troubles(nowMs: number): readonly UnavailableGroup[] {
+    return unavailableGroupsOf(this.map, this.observations(nowMs));
+  }
+
+  /** Returns what declaring the loss of each lost group would do. */
+  previewLosses(nowMs: number): readonly LossPreview[] {
+    return previewLosses(this.map, this.observations(nowMs));
+  }
+
+  /** Records that an operator has accepted the losses of these groups. They are declared as soon as possible. */
+  acceptLosses(losses: readonly AcceptedLoss[]): void {
+    this.acceptedLosses = losses;
+  }
+
+  /**
+   * Starts draining a node that is to be removed from the cluster: its shard positions move to other nodes, and none
+   * move to it.
+   */
+  beginEmptying(nodeId: NodeId): void {
+    this.emptying.add(nodeId);
+  }
+
+  /** Marks a node as about to be removed from the cluster: it leaves its groups and joins none. */
+  beginRemoval(nodeId: NodeId): void {
+    this.removing.add(nodeId);
+  }
+
+  /** Ends the removal of a node, whether it was removed or stays. */
+  endRemoval(nodeId: NodeId): void {
+    this.emptying.delete(nodeId);
+    this.removing.delete(nodeId);
+  }
+
+  /** Returns whether the node sends heartbeats, or this leader is too new to know. */
+  mayBeUp(nodeId: NodeId, nowMs: number): boolean {
+    return !isSilent(this.observations(nowMs), nodeId);
+  }
+
+  /** Records that an operator has acknowledged these losses. */
+  acknowledgeLosses(losses: readonly LossName[]): void {
+    this.acknowledgedLosses = losses;
+  }
+
+  /**
+   * Returns how long to delay planning after a change, so that changes from many nodes share one plan. It is 0 if there
+   * are few groups.
+   */
+  planPauseMs(nowMs: number): number {
+    return Math.max(0, Math.floor(this.groupsPause - (nowMs - this.plannedAtMs)));
+  }
+
+  /**
+   * Returns the map changes that are due: each for a different group, or a single one for all groups.
+   * @param inProgress The groups that a command in the log will change.
+   */
+  plan(nowMs: number, inProgress?: ReadonlySet<number>): readonly MapCommand[] {
+    this.onAwake(nowMs);
+    this.plannedAtMs = nowMs;
+    return planMapChanges(this.map, this.observations(nowMs), inProgress);
+  }
+
+  /** Returns a human-readable reason for a move. */
+  moveReason(move: Extract<MapCommand, { readonly type: 'begin-move' }>, nowMs: number): string {
+    return moveReason(this.map, this.observations(nowMs), move);
+  }
+
+  observations(nowMs: number): Observations {
+    return {
+      nowMs,
+      leadsSinceMs: this.leadsSinceMs,
+      awakeSinceMs: this.awakeSinceMs,
+      firstSilenceLimitMs: this.firstSilenceLimitMs,
+      nodes: this.nodes,
+      epochsSinceMs: this.epochsSinceMs,
+      mapIndex: this.mapIndex,
+      leases: this.ledger.leases(nowMs),
+      overdue: this.ledger.overdue,
+      asked: this.asked,
+      timings: this.timings,
+      code: this.code,
+      groupsPerNode: this.groupsPerNode,
+      members: this.members(),
+      workers: this.workers?.(),
+      clusterVersion: this.clusterVersion(),
+      replaceAfterMs: this.replaceAfterMs,
+      movesBarredUntilMs: this.moves.barredUntilMs,
+      emptying: this.emptying,
+      removing: this.removing,
+      lossPolicy: this.lossPolicy,
+      acceptedLosses: this.acceptedLosses,
+      acknowledgedLosses: this.acknowledgedLosses,
+    };
+  }
+}
+
+interface Outlook {
+  /** The time at which the outlook was computed. */
+  readonly atMs: number;
+  readonly letGo: readonly LetGoRequest[];
+  readonly aliveNodes: ReadonlySet<NodeId>;
+  readonly troubles: readonly UnavailableGroup[];
+  readonly returns: readonly NextReturn[];
+  readonly unreachable: ReadonlyMap<NodeId, readonly NodeId[]>;
+}
+
+/**
+ * Computes what the Raft leader's heartbeat replies have in common. It examines every group, so it runs once for all
+ * nodes rather than for each heartbeat. It is pure.
+ */
+function outlookOf(map: ClusterMap, observed: Observations): Outlook {
+  const restless = restlessGroups(map, observed);
+  return {
+    atMs: observed.nowMs,
+    letGo: planLetGo(map, observed, restless),
+    aliveNodes: new Set([...observed.nodes.keys()].filter((nodeId) => isAlive(observed, nodeId))),
+    troubles: unavailableGroupsOf(map, observed, restless),
+    returns: nextReturns(map, observed),
+    unreachable: unreachablePrimaries(map, observed),
+  };
+}
+
+const FIRST_PAUSE_MS = 2_000;
+const LONGEST_PAUSE_MS = 600_000;
+
+/**
+ * Tracks the nodes to which a move has failed. No other shard position moves there during a backoff that grows with
+ * each failure; otherwise the same bytes would be sent over a slow link forever. The record is lost when the leader
+ * changes, and is cleared by the next successful move.
+ */
+export class MoveAttempts {
+  private readonly failures = new Map<NodeId, number>();
+  private readonly untilMs = new Map<NodeId, number>();
+
+  /** For each node, the time until which no shard position moves there. */
+  get barredUntilMs(): ReadonlyMap<NodeId, number> {
+    return this.untilMs;
+  }
+
+  onMap(before: ClusterMap, after: ClusterMap, nowMs: number): void {
+    for (const group of after.groups) {
+      const old = before.groups[group.id];
+      if (old === undefined || old === group) continue;
+      for (const { nodeId, takes, joinIndex } of old.joining) {
+        if (takes === undefined || group.joining.some((learner) => learner.joinIndex === joinIndex)) continue;
+        // By I17, the first missing member ends a move, whatever its target.
+        const isWhole = group.inSync.length === group.holders.length;
+        if (isWhole) this.onEnd(nodeId, hasPlace(group, nodeId), nowMs);
+      }
+    }
+  }
+
+  private onEnd(nodeId: NodeId, hasSucceeded: boolean, nowMs: number): void {
+    if (hasSucceeded) {
+      this.failures.delete(nodeId);
+      this.untilMs.delete(nodeId);
+      return;
+    }
+    const failures = (this.failures.get(nodeId) ?? 0) + 1;
+    this.failures.set(nodeId, failures);
+    this.untilMs.set(nodeId, nowMs + Math.min(FIRST_PAUSE_MS * 2 ** (failures - 1), LONGEST_PAUSE_MS));
+  }
+}
+
+function hasPlace({ holders }: Group, nodeId: NodeId): boolean {
+  return holders.includes(nodeId);
+}

@@ -1,0 +1,234 @@
+/**
+ * This module encodes members and member commands for log entries, the contexts of membership changes, and snapshots.
+ * The bytes are stored on disk and sent on the wire, so any change needs a new format number.
+ *
+ *   member  := raftId nodeId controlAddress clientAddress httpAddress dataAddress admittedIncarnation workerOf
+ *                                                                          (numbers: varint; strings: length and UTF-8)
+ *   command := ENTRY_KIND.members format(1 byte) kind(1 byte) fields
+ *   members := format(1 byte) clusterId nextRaftId count expected* count founder* count member* version keyEvents persist
+ *                                                                          (clusterId empty: none)
+ *
+ * Format 5 adds keyEvents to format 4, and is written once keyEvents has been set. Format 6 adds persist (its index in
+ * PERSISTS, 1 byte), and is written once persist has been set. Format 7 adds the registry (registry.ts), once that has
+ * been changed. Format 8 adds workerOf, and a byte that tells whether a registry follows. It is written only where a
+ * member is an additional worker, which requires cluster version 9. Older formats are still read: format 3 has no version,
+ * format 2 also lacks admittedIncarnation, and format 1 also lacks dataAddress. Format 3 is written until the cluster
+ * version rises above the first, and afterwards for commands whose encoding has not changed.
+ */
+import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import { ByteWriter } from '../../../base/byte-writer.js';
+import { ENTRY_KIND } from '../../../base/entry-kind.js';
+import { isClusterId, isRaftId } from '../../../base/ids.js';
+import { FIRST_CLUSTER_VERSION } from '../cluster-version.js';
+import { readNodeId, readText, writeText, readFormat } from '../field-codec.js';
+import { type Member, type MemberCommand, type Members, type Persist, PERSISTS } from './members.js';
+import { readRegistry, writeRegistry } from './registry.js';
+
+const FORMAT = 8;
+const WITHOUT_WORKERS = 7;
+const WITHOUT_REGISTRY = 6;
+/** Stands for an unset `persist` from format 7 on. */
+const NO_PERSIST = 255;
+const WITHOUT_PERSIST = 5;
+const WITHOUT_KEY_EVENTS = 4;
+const WITHOUT_VERSION = 3;
+const FIRST_WITH_DATA_ADDRESS = 2;
+const FIRST_WITH_INCARNATION = 3;
+const KIND = {
+  found: 1,
+  update: 2,
+  expect: 3,
+  unexpect: 4,
+  'raise-version': 5,
+  'key-events': 6,
+  persist: 7,
+  registry: 8,
+} as const;
+/** The formats of the commands that were added after format 3. */
+const FORMAT_OF: Readonly<Partial<Record<MemberCommand['type'], number>>> = {
+  'raise-version': WITHOUT_KEY_EVENTS,
+  'key-events': WITHOUT_PERSIST,
+  persist: WITHOUT_REGISTRY,
+  registry: WITHOUT_WORKERS,
+};
+
+function formatFor(members: readonly Member[], withoutWorkers = WITHOUT_VERSION): number {
+  return members.some(({ workerOf }) => workerOf !== undefined) ? FORMAT : withoutWorkers;
+}
+
+export function encodeMemberCommand(command: MemberCommand): Uint8Array<ArrayBuffer> {
+  const format = formatFor(command.type === 'update' ? [command.member] : [], FORMAT_OF[command.type]);
+  const writer = new ByteWriter().uint8(ENTRY_KIND.members).uint8(format).uint8(KIND[command.type]);
+  switch (command.type) {
+    case 'found':
+      writeText(writer, command.clusterId);
+      writeMembers(writer, command.founders, format);
+      return writer.finish();
+    case 'update':
+      writeMember(writer, command.member, format);
+      return writer.finish();
+    case 'expect':
+    case 'unexpect':
+      writeText(writer, command.nodeId);
+      return writer.finish();
+    case 'raise-version':
+      return writer.varint(command.version).finish();
+    case 'key-events':
+      writeText(writer, command.letters);
+      return writer.finish();
+    case 'registry':
+      return writeRegistry(writer, command.change).finish();
+    case 'persist':
+      return writer.uint8(PERSISTS.indexOf(command.persist)).finish();
+  }
+}
+
+/** Decodes a member command. Throws MalformedBytes on invalid input. */
+export function decodeMemberCommand(bytes: Uint8Array): MemberCommand {
+  const reader = new ByteReader(bytes);
+  if (reader.uint8() !== ENTRY_KIND.members) throw new MalformedBytes('not a member command');
+  const command = readCommand(reader, readFormat(reader, 'list of nodes', 1, FORMAT));
+  reader.end();
+  return command;
+}
+
+function readCommand(reader: ByteReader, format: number): MemberCommand {
+  const kind = reader.uint8();
+  switch (kind) {
+    case KIND.found: {
+      const clusterId = readText(reader);
+      if (!isClusterId(clusterId)) throw new MalformedBytes('not a cluster id');
+      return { type: 'found', clusterId, founders: readMembers(reader, format) };
+    }
+    case KIND.update:
+      return { type: 'update', member: readMember(reader, format) };
+    case KIND.expect:
+      return { type: 'expect', nodeId: readNodeId(reader) };
+    case KIND.unexpect:
+      return { type: 'unexpect', nodeId: readNodeId(reader) };
+    case KIND['raise-version']:
+      return { type: 'raise-version', version: reader.varint() };
+    case KIND['key-events']:
+      return { type: 'key-events', letters: readText(reader) };
+    case KIND.registry:
+      return { type: 'registry', change: readRegistry(reader) };
+    case KIND.persist:
+      return { type: 'persist', persist: readPersist(reader) };
+    default:
+      throw new MalformedBytes(`member command of unknown kind ${kind}`);
+  }
+}
+
+/** Encodes the context of a membership change, which lists the members that it adds. */
+export function encodeAddedMembers(added: readonly Member[]): Uint8Array<ArrayBuffer> {
+  const format = formatFor(added);
+  const writer = new ByteWriter().uint8(format);
+  writeMembers(writer, added, format);
+  return writer.finish();
+}
+
+/**
+ * Decodes the context of a membership change. An empty context adds no member. Throws MalformedBytes on invalid input.
+ */
+export function decodeAddedMembers(context: Uint8Array): readonly Member[] {
+  if (context.length === 0) return [];
+  const reader = new ByteReader(context);
+  const added = readMembers(reader, readFormat(reader, 'list of nodes', 1, FORMAT));
+  reader.end();
+  return added;
+}
+
+export function encodeMembers(members: Members): Uint8Array<ArrayBuffer> {
+  const { version, keyEvents, persist, registry } = members;
+  const earlier = version > FIRST_CLUSTER_VERSION ? WITHOUT_KEY_EVENTS : WITHOUT_VERSION;
+  const withSettings = persist !== undefined ? WITHOUT_REGISTRY : keyEvents !== undefined ? WITHOUT_PERSIST : earlier;
+  const format = formatFor(members.list, registry === undefined ? withSettings : WITHOUT_WORKERS);
+  const writer = new ByteWriter().uint8(format);
+  writeText(writer, members.clusterId ?? '');
+  writer.varint(members.nextRaftId).varint(members.expected.length);
+  for (const nodeId of members.expected) writeText(writer, nodeId);
+  writer.varint(members.founders.length);
+  for (const raftId of members.founders) writer.varint(raftId);
+  writeMembers(writer, members.list, format);
+  if (format > WITHOUT_VERSION) writer.varint(version);
+  if (format > WITHOUT_KEY_EVENTS) writeText(writer, keyEvents ?? '');
+  if (format > WITHOUT_PERSIST) writer.uint8(persist === undefined ? NO_PERSIST : PERSISTS.indexOf(persist));
+  if (format > WITHOUT_WORKERS) writer.uint8(registry === undefined ? 0 : 1);
+  if (registry !== undefined) writeRegistry(writer, registry);
+  return writer.finish();
+}
+
+/** Decodes the member list. Throws MalformedBytes on invalid input. */
+export function decodeMembers(bytes: Uint8Array): Members {
+  const reader = new ByteReader(bytes);
+  const format = readFormat(reader, 'list of nodes', 1, FORMAT);
+  const text = readText(reader);
+  const clusterId = text === '' ? undefined : text;
+  if (clusterId !== undefined && !isClusterId(clusterId)) throw new MalformedBytes('not a cluster id');
+  const nextRaftId = reader.varint();
+  const expectedCount = reader.varint();
+  const expected: string[] = [];
+  for (let i = 0; i < expectedCount; i++) expected.push(readNodeId(reader));
+  const founderCount = reader.varint();
+  const founders: number[] = [];
+  for (let i = 0; i < founderCount; i++) founders.push(reader.varint());
+  const list = readMembers(reader, format);
+  const version = format > WITHOUT_VERSION ? reader.varint() : FIRST_CLUSTER_VERSION;
+  const settings = {
+    ...(format > WITHOUT_KEY_EVENTS && { keyEvents: readText(reader) }),
+    ...(format > WITHOUT_PERSIST && readOptionalPersist(reader)),
+    ...(readHasRegistry(reader, format) && { registry: readRegistry(reader) }),
+  };
+  reader.end();
+  return { clusterId, nextRaftId, expected, founders, list, version, ...settings };
+}
+
+function readHasRegistry(reader: ByteReader, format: number): boolean {
+  return format > WITHOUT_WORKERS ? reader.uint8() !== 0 : format > WITHOUT_REGISTRY;
+}
+
+function writeMembers(writer: ByteWriter, members: readonly Member[], format: number): void {
+  writer.varint(members.length);
+  for (const member of members) writeMember(writer, member, format);
+}
+
+function readMembers(reader: ByteReader, format: number): readonly Member[] {
+  const count = reader.varint();
+  const members: Member[] = [];
+  for (let i = 0; i < count; i++) members.push(readMember(reader, format));
+  return members;
+}
+
+function writeMember(writer: ByteWriter, member: Member, format: number): void {
+  writer.varint(member.raftId);
+  const { nodeId, controlAddress, clientAddress, httpAddress, dataAddress, admittedIncarnation } = member;
+  for (const text of [nodeId, controlAddress, clientAddress, httpAddress, dataAddress]) writeText(writer, text);
+  writer.varint(admittedIncarnation);
+  if (format > WITHOUT_WORKERS) writeText(writer, member.workerOf ?? '');
+}
+
+function readMember(reader: ByteReader, format: number): Member {
+  const raftId = reader.varint();
+  if (!isRaftId(raftId)) throw new MalformedBytes('not a raft id');
+  const nodeId = readNodeId(reader);
+  const controlAddress = readText(reader);
+  const clientAddress = readText(reader);
+  const httpAddress = readText(reader);
+  const dataAddress = format < FIRST_WITH_DATA_ADDRESS ? '' : readText(reader);
+  const admittedIncarnation = format < FIRST_WITH_INCARNATION ? 0 : reader.varint();
+  const member = { raftId, nodeId, controlAddress, clientAddress, httpAddress, dataAddress, admittedIncarnation };
+  const workerOf = format > WITHOUT_WORKERS ? readText(reader) : '';
+  return workerOf === '' ? member : { ...member, workerOf };
+}
+
+function readOptionalPersist(reader: ByteReader): Pick<Members, 'persist'> {
+  if (reader.peek() !== NO_PERSIST) return { persist: readPersist(reader) };
+  reader.uint8();
+  return {};
+}
+
+function readPersist(reader: ByteReader): Persist {
+  const persist = PERSISTS[reader.uint8()];
+  if (persist === undefined) throw new MalformedBytes('an unknown persistence setting');
+  return persist;
+}

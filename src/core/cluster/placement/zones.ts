@@ -1,0 +1,100 @@
+/**
+ * This module handles zones, which are failure domains such as the nodes of one machine or rack. Each node reports its
+ * own zone (`--zone`). The holders of a group are spread evenly over zones, so that a zone failure takes as few of them
+ * as possible. The module is pure.
+ */
+import type { NodeId } from '../../../base/ids.js';
+import type { GroupReport, MapReport } from '../map/map-report.js';
+import { isAlive, type Observations } from '../map/observations.js';
+import { machinesOf } from '../membership/machines.js';
+
+/**
+ * Returns a lookup of each node's zone. All nodes count as one zone until every node that is up has reported its own;
+ * nodes of release 0.1.0 report none.
+ */
+export function zonesOf(observed: Observations): (nodeId: NodeId) => string {
+  const { nodes } = observed;
+  for (const [nodeId, { heartbeat }] of nodes) {
+    if (heartbeat.zone === '' && isAlive(observed, nodeId)) return () => '';
+  }
+  return (nodeId) => nodes.get(nodeId)?.heartbeat.zone ?? '';
+}
+
+/**
+ * Orders the nodes so that neighbours are in different zones where possible, and within a zone on different machines.
+ */
+export function inZoneOrder(nodeIds: readonly NodeId[], observed: Observations): readonly NodeId[] {
+  return interleaved(interleaved(nodeIds, machinesOf(observed.workers)), zonesOf(observed));
+}
+
+/** The nodes of each failure domain keep their order and are spaced evenly. */
+function interleaved(nodeIds: readonly NodeId[], zoneOf: (nodeId: NodeId) => string): readonly NodeId[] {
+  const zones = new Map<string, NodeId[]>();
+  for (const nodeId of nodeIds) {
+    const zone = zoneOf(nodeId);
+    zones.set(zone, [...(zones.get(zone) ?? []), nodeId]);
+  }
+  return [...zones.values()]
+    .flatMap((ofZone) => ofZone.map((nodeId, i) => ({ nodeId, at: (i + 0.5) / ofZone.length })))
+    .sort((a, b) => a.at - b.at)
+    .map(({ nodeId }) => nodeId);
+}
+
+/** Returns a lookup of zones as numbers, for callers that compare them often. */
+export function zoneNumbers(observed: Observations): (nodeId: NodeId) => number {
+  const zoneOf = zonesOf(observed);
+  const numbers = new Map<string, number>();
+  return (nodeId) => {
+    const zone = zoneOf(nodeId);
+    const number = numbers.get(zone) ?? numbers.size;
+    numbers.set(zone, number);
+    return number;
+  };
+}
+
+/** Counts how many of these nodes are in that zone. */
+export function countInZone<Id extends string>(
+  nodeIds: readonly Id[],
+  zone: string,
+  zoneOfNode: (nodeId: Id) => string,
+): number {
+  let count = 0;
+  for (const nodeId of nodeIds) if (zoneOfNode(nodeId) === zone) count++;
+  return count;
+}
+
+/** The node reports from which a pure function derives how many entire zones may fail in a serving cluster. */
+interface ZoneAttendance {
+  /** Returns the zone of a node that is up and reports one. */
+  readonly zoneOf: (nodeId: string) => string | undefined;
+  /** The voters that are up, and how many of them are needed. */
+  readonly voters: readonly string[];
+  readonly votersNeeded: number;
+  /** Returns whether this incarnation of the node is up. */
+  readonly isUp: (nodeId: string, incarnation: number) => boolean;
+}
+
+/** Returns how many zones may fail, whichever they are, with all their nodes at the same time. */
+export function zonesMayFail({ groups, k }: MapReport, attendance: ZoneAttendance): number {
+  const { zoneOf, voters, votersNeeded, isUp } = attendance;
+  const inSync = ({ positions }: GroupReport): readonly string[] =>
+    positions
+      .filter(({ state, holder, incarnation }) => state === 'in-sync' && isUp(holder, incarnation))
+      .map(({ holder }) => holder);
+  const bearable = groups.map((group) => zonesToSpare(inSync(group), k, zoneOf));
+  return Math.max(0, Math.min(zonesToSpare(voters, votersNeeded, zoneOf), ...bearable));
+}
+
+/** Returns how many zones can fail, largest first, while `needed` nodes remain. */
+function zonesToSpare(nodeIds: readonly string[], needed: number, zoneOf: ZoneAttendance['zoneOf']): number {
+  const counts = new Map<string | undefined, number>();
+  for (const nodeId of nodeIds) counts.set(zoneOf(nodeId), (counts.get(zoneOf(nodeId)) ?? 0) + 1);
+  let left = nodeIds.length;
+  let zones = 0;
+  for (const count of [...counts.values()].sort((a, b) => b - a)) {
+    left -= count;
+    if (left < needed) break;
+    zones++;
+  }
+  return zones;
+}

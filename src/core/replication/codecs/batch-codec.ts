@@ -1,0 +1,177 @@
+/**
+ * Encodes the messages that a node sends to a peer in one event-loop iteration. From cluster version 6 on, its Appends
+ * for all partitions form one message, and so do its replies (I33).
+ *
+ *   batch   := count (message | appends | answers)...      (count: the number of message-codec.ts messages plus parts)
+ *   appends := 27 parts (marks group position epoch prevIndex commitIndex [rare] [durableIndex] entries ([epoch] bytes)...)...
+ *   answers := 28 parts (marks group position epoch index appliedIndex [rare] [flushedIndex] [freeBytes])...
+ *
+ * A part is decoded as the standalone Append or reply that it stands for. Its marks indicate which of the bracketed
+ * fields are present; in steady-state replication few are.
+ */
+import { assert } from '../../../base/assert.js';
+import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import type { ByteWriter } from '../../../base/byte-writer.js';
+import { LIMITS } from '../../../base/limits.js';
+import { PRESSURES } from '../memory/node-memory.js';
+import type { Append, AppendReply, DataMessage, LogEntry } from '../messages.js';
+import { readDataMessage, readPressure, readStatus, STATUSES, writeDataMessage } from './message-codec.js';
+import { readBelow, readIndexAfter } from './transfer-codec.js';
+
+/** Message kinds in addition to those of message-codec.ts. */
+const APPENDS = 27;
+const ANSWERS = 28;
+
+/**
+ * Marks the rare fields. For an Append these are joinIndex, askedBytes, prevEpoch and the epochs of its entries. For a
+ * reply they are joinIndex, status and pressure.
+ */
+const RARE = 1;
+const WITH_DISK = 2;
+/** Marks a reply from a node with a memory limit, whose memory grant is finite. */
+const LIMITED = 4;
+
+/** @param joinsPartitions Whether every node of the cluster can read `appends` and `answers`. */
+export function encodeMessageBatch(
+  writer: ByteWriter,
+  messages: readonly DataMessage[],
+  joinsPartitions: boolean,
+): void {
+  writer.varint(messages.length);
+  let partsLeft = 0;
+  for (let at = 0; at < messages.length; at++) {
+    const message = messages[at] as DataMessage;
+    if (!joinsPartitions || (message.type !== 'append' && message.type !== 'append-reply')) {
+      writeDataMessage(writer, message);
+      continue;
+    }
+    if (partsLeft === 0) {
+      // Only adjacent messages are merged, because a learner's stream has other messages between its appends.
+      while (messages[at + partsLeft]?.type === message.type) partsLeft++;
+      writer.uint8(message.type === 'append' ? APPENDS : ANSWERS).varint(partsLeft);
+    }
+    partsLeft--;
+    if (message.type === 'append') writeAppend(writer, message);
+    else writeAnswer(writer, message);
+  }
+}
+
+/**
+ * Decodes a batch in either format. The messages' byte strings are views of the buffer of `reader`.
+ * @throws MalformedBytes
+ */
+export function decodeMessageBatch(reader: ByteReader): DataMessage[] {
+  const count = reader.varint();
+  const messages: DataMessage[] = [];
+  while (messages.length < count) {
+    const kind = reader.peek();
+    if (kind !== APPENDS && kind !== ANSWERS) {
+      messages.push(readDataMessage(reader));
+      continue;
+    }
+    reader.uint8();
+    for (let left = readBelow(reader, count - messages.length + 1, 'number of parts'); left > 0; left--) {
+      messages.push(kind === APPENDS ? readAppend(reader) : readAnswer(reader));
+    }
+  }
+  return messages;
+}
+
+function writeAppend(writer: ByteWriter, append: Append): void {
+  const { epoch, prevIndex, entries, durableIndex } = append;
+  let isRare = append.joinIndex > 0 || append.askedBytes > 0 || append.prevEpoch !== epoch;
+  for (const entry of entries) isRare ||= entry.epoch !== epoch;
+  writer.uint8((isRare ? RARE : 0) | (durableIndex === undefined ? 0 : WITH_DISK));
+  writer.varint(append.group).varint(append.position).varint(epoch).varint(prevIndex).varint(append.commitIndex);
+  if (isRare) writer.varint(append.joinIndex).varint(append.askedBytes).varint(append.prevEpoch);
+  if (durableIndex !== undefined) writer.varint(durableIndex);
+  writer.varint(entries.length);
+  let index = prevIndex;
+  for (const entry of entries) {
+    assert(entry.index === ++index, 'entries of an Append follow one another');
+    if (isRare) writer.varint(entry.epoch);
+    writer.lengthAndBytes(entry.bytes);
+  }
+}
+
+function readAppend(reader: ByteReader): Append {
+  const marks = readMarks(reader, RARE | WITH_DISK);
+  const isRare = (marks & RARE) !== 0;
+  const group = reader.varint();
+  const position = readBelow(reader, LIMITS.maxDataPositions, 'data position');
+  const epoch = reader.varint();
+  const prevIndex = reader.varint();
+  const commitIndex = reader.varint();
+  const joinIndex = isRare ? reader.varint() : 0;
+  const askedBytes = isRare ? reader.varint() : 0;
+  const prevEpoch = isRare ? reader.varint() : epoch;
+  const durableIndex = (marks & WITH_DISK) === 0 ? undefined : reader.varint();
+  const entries: LogEntry[] = [];
+  for (let left = reader.varint(); left > 0; left--) {
+    const index = readIndexAfter(prevIndex, entries.length);
+    entries.push({ index, epoch: isRare ? reader.varint() : epoch, bytes: reader.lengthAndBytes() });
+  }
+  return {
+    type: 'append',
+    group,
+    position,
+    epoch,
+    joinIndex,
+    prevIndex,
+    prevEpoch,
+    commitIndex,
+    entries,
+    askedBytes,
+    durableIndex,
+  };
+}
+
+function writeAnswer(writer: ByteWriter, answer: AppendReply): void {
+  const { joinIndex, status, pressure, flushedIndex, freeBytes } = answer;
+  const isRare = joinIndex > 0 || status !== 'matched' || pressure !== 'none';
+  const isLimited = freeBytes !== Number.MAX_SAFE_INTEGER;
+  writer.uint8((isRare ? RARE : 0) | (flushedIndex === undefined ? 0 : WITH_DISK) | (isLimited ? LIMITED : 0));
+  writer
+    .varint(answer.group)
+    .varint(answer.position)
+    .varint(answer.epoch)
+    .varint(answer.index)
+    .varint(answer.appliedIndex);
+  if (isRare) writer.varint(joinIndex).uint8(STATUSES.indexOf(status)).uint8(PRESSURES.indexOf(pressure));
+  if (flushedIndex !== undefined) writer.varint(flushedIndex);
+  if (isLimited) writer.varint(freeBytes);
+}
+
+function readAnswer(reader: ByteReader): AppendReply {
+  const marks = readMarks(reader, RARE | WITH_DISK | LIMITED);
+  const isRare = (marks & RARE) !== 0;
+  const group = reader.varint();
+  const position = readBelow(reader, LIMITS.maxDataPositions, 'data position');
+  const epoch = reader.varint();
+  const index = reader.varint();
+  const appliedIndex = reader.varint();
+  const joinIndex = isRare ? reader.varint() : 0;
+  const status = isRare ? readStatus(reader) : 'matched';
+  const pressure = isRare ? readPressure(reader) : 'none';
+  const flushedIndex = (marks & WITH_DISK) === 0 ? undefined : reader.varint();
+  const freeBytes = (marks & LIMITED) === 0 ? Number.MAX_SAFE_INTEGER : reader.varint();
+  return {
+    type: 'append-reply',
+    group,
+    position,
+    status,
+    epoch,
+    joinIndex,
+    index,
+    appliedIndex,
+    freeBytes,
+    pressure,
+    flushedIndex,
+  };
+}
+
+function readMarks(reader: ByteReader, known: number): number {
+  const marks = reader.uint8();
+  if ((marks & ~known) !== 0) throw new MalformedBytes('a message part has unknown flags');
+  return marks;
+}

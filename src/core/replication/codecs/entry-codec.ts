@@ -1,0 +1,347 @@
+/**
+ * Encodes a log entry: the changes that one request made to a partition's store, as location commands, and the store's
+ * counters afterwards. Integers are varints; tags, locations and checksums take 4 bytes.
+ *
+ *   entry    header command*
+ *   header   time, keys, bytes with an expiry, large values; if keys have been flushed: 8 version; if other databases have keys:
+ *            9 the count of each; if the time is ahead of the wall clock: 10 clock offset; if notes change:
+ *            11 count (name, 0 | reserved bytes + 1, bytes)*
+ *   open     1 segment, head
+ *   put      2 to, tag, superseded records, adopted records, record
+ *   move     3 to, from, tag, record
+ *   remove   4 reason, version of the fragments or 0, records
+ *   seal     5 segment, length, checksum, serial
+ *   release  6 segment, checksum, bytes
+ *   lose     7 segment, checksum, bytes of live records, records (of size 0)
+ *
+ * Superseded and removed records carry their tag and size, because a member that has folded a segment cannot read them
+ * from it. `adopted` and the fragments' version are needed only to roll an entry back (recorded-store.ts).
+ */
+import { type BufferPool, withoutRecycling } from '../../../base/buffer-pool.js';
+import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import { ByteWriter } from '../../../base/byte-writer.js';
+import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
+import { LIMITS } from '../../../base/limits.js';
+import { DATABASES, type MarkedCounts, NONE_MARKED } from '../../store/databases.js';
+import { type Location, type SegmentLayout, UNIT_BYTES } from '../../store/segments/layout.js';
+import type { RemoveReason } from '../../store/segments/location-commands.js';
+import { RecordRefs } from '../../store/segments/record.js';
+import { type Head, segmentCharge } from '../../store/segments/segment.js';
+import type { SegmentStore } from '../../store/segments/segment-store.js';
+import { changeCost, type NoteChange } from '../notes.js';
+
+/** The store's counters after the entry, from which a new primary continues. */
+export interface EntryHeader {
+  readonly timeMs: number;
+  /** How far `timeMs` is ahead of the wall clock (store/log/log-clock.ts). It is encoded only if it is not 0. */
+  readonly clockOffsetMs: number;
+  readonly keys: number;
+  readonly expiringBytes: number;
+  readonly largeValues: number;
+  /** Keys whose value has a lower version have been flushed. 0 means that none has. */
+  readonly liveFrom: number;
+  /** The part of `keys` that belongs to other databases. */
+  readonly marked: MarkedCounts;
+  /** The notes that the entry changes, from cluster version 9 on. The header of an image or transfer has all notes. */
+  readonly notes?: readonly NoteChange[] | undefined;
+}
+
+/** Receives the commands of an entry in order. All arguments are borrowed for the call. */
+export interface EntryVisitor {
+  open(segment: number, head: Head): void;
+  /** `adopted` lists the fragments that this record, if it is a head, makes visible. */
+  put(to: Location, tag: number, supersedes: RecordRefs, record: Uint8Array, adopted: RecordRefs): void;
+  move(to: Location, from: Location, tag: number, record: Uint8Array): void;
+  /** `fragmentsOf` is the records' version if they are fragments that never got a head, and otherwise 0. */
+  remove(records: RecordRefs, reason: RemoveReason, fragmentsOf: number): void;
+  seal(segment: number, length: number, checksum: number, serial: number): void;
+  release(segment: number, checksum: number, bytes: Uint8Array): void;
+  /**
+   * No node has the segment's bytes any more. `records` are all the records that the index had in it, and `liveBytes`
+   * is their size.
+   */
+  lose(segment: number, checksum: number, liveBytes: number, records: RecordRefs): void;
+}
+
+export const EMPTY_HEADER: EntryHeader = {
+  timeMs: 0,
+  clockOffsetMs: 0,
+  keys: 0,
+  expiringBytes: 0,
+  largeValues: 0,
+  liveFrom: 0,
+  marked: NONE_MARKED,
+};
+
+const OPEN = 1;
+const PUT = 2;
+const MOVE = 3;
+const REMOVE = 4;
+const SEAL = 5;
+const RELEASE = 6;
+const LOSE = 7;
+/** The markers of the optional header fields. */
+const LIVE_FROM = 8;
+const MARKED = 9;
+const CLOCK_OFFSET = 10;
+const NOTES = 11;
+const HEADS: readonly Head[] = ['write', 'move'];
+const REASONS: readonly RemoveReason[] = ['delete', 'expire', 'evict'];
+
+/** Returns the header that an entry would have now. */
+export function headerOf(store: SegmentStore): EntryHeader {
+  const { clockMs, clockOffsetMs, keys, expiringBytes, largeValues, liveFrom, marked } = store.counters;
+  return { timeMs: clockMs, clockOffsetMs, keys, expiringBytes, largeValues, liveFrom, marked };
+}
+
+export function encodeHeader(header: EntryHeader): Uint8Array {
+  return writeHeader(new ByteWriter(32), header).finish();
+}
+
+function writeHeader(writer: ByteWriter, header: EntryHeader): ByteWriter {
+  const { timeMs, clockOffsetMs, keys, expiringBytes, largeValues, liveFrom, marked } = header;
+  writer.varint(timeMs).varint(keys).varint(expiringBytes).varint(largeValues);
+  if (liveFrom > 0) writer.uint8(LIVE_FROM).varint(liveFrom);
+  if (marked.length > 0) {
+    writer.uint8(MARKED);
+    for (const count of marked) writer.varint(count);
+  }
+  if (clockOffsetMs > 0) writer.uint8(CLOCK_OFFSET).varint(clockOffsetMs);
+  if (header.notes !== undefined && header.notes.length > 0) writeNotes(writer, header.notes);
+  return writer;
+}
+
+function writeNotes(writer: ByteWriter, notes: readonly NoteChange[]): void {
+  writer.uint8(NOTES).varint(notes.length);
+  for (const [name, note] of notes) {
+    writer.lengthAndBytes(fromLatin1(name)).varint(note === undefined ? 0 : note.reservedBytes + 1);
+    if (note !== undefined) writer.lengthAndBytes(note.bytes);
+  }
+}
+
+function readNotes(reader: ByteReader): readonly NoteChange[] | undefined {
+  let notes: NoteChange[] | undefined;
+  for (let left = readOptional(reader, NOTES); left > 0; left--) {
+    const [name, reservedBytes] = [toLatin1(reader.lengthAndBytes()), reader.varint() - 1];
+    (notes ??= []).push([name, reservedBytes < 0 ? undefined : { reservedBytes, bytes: reader.lengthAndBytes() }]);
+  }
+  return notes;
+}
+
+/** Reads the header of an entry, or a standalone header. Its notes are views of `bytes`. */
+export function decodeHeader(bytes: Uint8Array): EntryHeader {
+  return readHeader(new ByteReader(bytes));
+}
+
+function readHeader(reader: ByteReader): EntryHeader {
+  return {
+    timeMs: reader.varint(),
+    keys: reader.varint(),
+    expiringBytes: reader.varint(),
+    largeValues: reader.varint(),
+    liveFrom: readOptional(reader, LIVE_FROM),
+    marked: readMarked(reader),
+    clockOffsetMs: readOptional(reader, CLOCK_OFFSET),
+    notes: readNotes(reader),
+  };
+}
+
+function readOptional(reader: ByteReader, field: number): number {
+  if (reader.peek() !== field) return 0;
+  reader.uint8();
+  return reader.varint();
+}
+
+function readMarked(reader: ByteReader): MarkedCounts {
+  if (reader.peek() !== MARKED) return NONE_MARKED;
+  reader.uint8();
+  return Array.from({ length: DATABASES - 1 }, () => reader.varint());
+}
+
+/** Collects the commands of one entry. Copies all arguments. */
+export class EntryWriter implements EntryVisitor {
+  private readonly writer = new ByteWriter(4096);
+  private readonly header = new ByteWriter(32);
+  private readonly buffers: BufferPool;
+
+  constructor(buffers = withoutRecycling()) {
+    this.buffers = buffers;
+  }
+
+  /** The encoded size of the commands so far. */
+  get length(): number {
+    return this.writer.length;
+  }
+
+  /** Prepares for commands with records of about this size. */
+  reserve(bytes: number): void {
+    if (bytes > 2 * LIMITS.maxEntryBytes) this.writer.reserve(bytes);
+  }
+
+  open(segment: number, head: Head): void {
+    this.writer.uint8(OPEN).varint(segment).uint8(HEADS.indexOf(head));
+  }
+
+  put(to: Location, tag: number, supersedes: RecordRefs, record: Uint8Array, adopted: RecordRefs): void {
+    this.writer.uint8(PUT).int32(to).int32(tag);
+    this.refs(supersedes);
+    this.refs(adopted);
+    this.writer.lengthAndBytes(record);
+  }
+
+  move(to: Location, from: Location, tag: number, record: Uint8Array): void {
+    this.writer.uint8(MOVE).int32(to).int32(from).int32(tag).lengthAndBytes(record);
+  }
+
+  remove(records: RecordRefs, reason: RemoveReason, fragmentsOf: number): void {
+    this.writer.uint8(REMOVE).uint8(REASONS.indexOf(reason)).varint(fragmentsOf);
+    this.refs(records);
+  }
+
+  seal(segment: number, length: number, checksum: number, serial: number): void {
+    this.writer.uint8(SEAL).varint(segment).varint(length).int32(checksum).varint(serial);
+  }
+
+  release(segment: number, checksum: number, bytes: Uint8Array): void {
+    this.writer.uint8(RELEASE).varint(segment).int32(checksum).lengthAndBytes(bytes);
+  }
+
+  lose(segment: number, checksum: number, liveBytes: number, records: RecordRefs): void {
+    this.writer.uint8(LOSE).varint(segment).int32(checksum).varint(liveBytes);
+    this.refs(records);
+  }
+
+  /** Returns the entry, which the caller then owns, and empties the writer. */
+  finish(header: EntryHeader): Uint8Array {
+    const { length } = writeHeader(this.header, header);
+    // The buffer of a very large entry is handed over, so that it is neither copied nor retained.
+    if (this.writer.length > 2 * LIMITS.maxEntryBytes)
+      return this.header.moveTo(this.writer.skip(length).finishView().copyWithin(length, 0), 0);
+    const entry = this.header.moveTo(this.buffers.take(length + this.writer.length), 0);
+    return this.writer.moveTo(entry, length);
+  }
+
+  private refs(refs: RecordRefs): void {
+    this.writer.varint(refs.count);
+    for (let i = 0; i < refs.count; i++) {
+      this.writer
+        .int32(refs.tag(i))
+        .int32(refs.location(i))
+        .varint(refs.sizeBytes(i) / UNIT_BYTES);
+    }
+  }
+}
+
+/**
+ * Reusable lists that are lent to visitors. A caller that visits many entries keeps one instance, and its visitors must
+ * not visit another entry.
+ */
+export class VisitLists {
+  readonly refs = new RecordRefs();
+  readonly adopted = new RecordRefs();
+}
+
+/**
+ * Calls `visitor` for each of the entry's commands that it has a method for. Returns the header.
+ * @throws MalformedBytes
+ */
+export function visitEntry(
+  bytes: Uint8Array,
+  visitor: Partial<EntryVisitor>,
+  { refs, adopted } = new VisitLists(),
+): EntryHeader {
+  const reader = new ByteReader(bytes);
+  const header = readHeader(reader);
+  while (reader.remaining > 0) visitCommand(reader, visitor, refs, adopted);
+  return header;
+}
+
+function visitCommand(reader: ByteReader, visitor: Partial<EntryVisitor>, refs: RecordRefs, adopted: RecordRefs): void {
+  const kind = reader.uint8();
+  switch (kind) {
+    case OPEN: {
+      const segment = reader.varint();
+      const head = oneOf(HEADS, reader.uint8());
+      visitor.open?.(segment, head);
+      return;
+    }
+    case PUT: {
+      const to = reader.int32();
+      const tag = reader.int32();
+      readRefs(reader, refs);
+      readRefs(reader, adopted);
+      const record = reader.lengthAndBytes();
+      visitor.put?.(to, tag, refs, record, adopted);
+      return;
+    }
+    case MOVE: {
+      const [to, from, tag] = [reader.int32(), reader.int32(), reader.int32()];
+      const record = reader.lengthAndBytes();
+      visitor.move?.(to, from, tag, record);
+      return;
+    }
+    case REMOVE: {
+      const reason = oneOf(REASONS, reader.uint8());
+      const fragmentsOf = reader.varint();
+      readRefs(reader, refs);
+      visitor.remove?.(refs, reason, fragmentsOf);
+      return;
+    }
+    case SEAL: {
+      const [segment, length, checksum, serial] = [reader.varint(), reader.varint(), reader.int32(), reader.varint()];
+      visitor.seal?.(segment, length, checksum, serial);
+      return;
+    }
+    case RELEASE: {
+      const [segment, checksum] = [reader.varint(), reader.int32()];
+      const bytes = reader.lengthAndBytes();
+      visitor.release?.(segment, checksum, bytes);
+      return;
+    }
+    case LOSE: {
+      const [segment, checksum, liveBytes] = [reader.varint(), reader.int32(), reader.varint()];
+      readRefs(reader, refs);
+      visitor.lose?.(segment, checksum, liveBytes, refs);
+      return;
+    }
+    default:
+      throw new MalformedBytes(`${kind} is no location command`);
+  }
+}
+
+function readRefs(reader: ByteReader, refs: RecordRefs): void {
+  refs.clear();
+  for (let left = reader.varint(); left > 0; left--) {
+    const [tag, location] = [reader.int32(), reader.int32()];
+    refs.add(tag, location, reader.varint() * UNIT_BYTES);
+  }
+}
+
+function oneOf<T>(list: readonly T[], index: number): T {
+  const found = list[index];
+  if (found === undefined) throw new MalformedBytes(`${index} is beyond a list of ${list.length}`);
+  return found;
+}
+
+/** The memory overhead of the objects of one log entry. */
+export const LOG_ENTRY_BYTES = 256;
+/** The memory cost of an index entry, including the pages that it may require. */
+export const INDEX_ENTRY_BYTES = 24;
+
+/**
+ * Returns an upper bound on the memory that a log entry costs a member once accepted. It depends only on the entry's
+ * bytes, so that a primary and the members that have granted it memory count identically (`MemoryGrant`).
+ *
+ * An opened segment is charged its full size immediately, although it grows in steps. That covers whatever happens to
+ * it later: when it is sealed, a parity shard replaces its raw bytes.
+ * @throws MalformedBytes
+ */
+export function costOfEntry(bytes: Uint8Array, layout: SegmentLayout): number {
+  let cost = bytes.length + LOG_ENTRY_BYTES;
+  const { notes } = visitEntry(bytes, {
+    open: (segment) => (cost += segmentCharge(layout.sizeBytes(segment))),
+    put: () => (cost += INDEX_ENTRY_BYTES),
+  });
+  if (notes !== undefined) for (const change of notes) cost += changeCost(change);
+  return cost;
+}

@@ -1,0 +1,375 @@
+/**
+ * Encodes individual data messages. batch-codec.ts combines those of one event-loop iteration.
+ *
+ *   message := kind(1 byte) fields        (numbers are varints, byte strings are length-prefixed)
+ *
+ * Messages are self-delimiting, so a frame can hold several. Bytes that will be computed on (segments, shards) are
+ * aligned to 8 bytes from the writer's start and are read in place. A new format, including one for the entries in an
+ * Append, gets a new kind, which is written only from a new cluster version on (cluster/cluster-version.ts). Decoded
+ * messages are well-formed and within the size limits, but not trusted: the partition protocol checks epochs, indexes
+ * and checksums.
+ */
+import { assert, assertNever } from '../../../base/assert.js';
+import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import type { ByteWriter } from '../../../base/byte-writer.js';
+import { LIMITS } from '../../../base/limits.js';
+import { type Pressure, PRESSURES } from '../memory/node-memory.js';
+import type { Append, AppendReply, Contribution, DataMessage, DataShard, LogEntry, ShardReply } from '../messages.js';
+import { RANGE_BYTES, readRangeReply, readRangeRequest, writeRangeReply, writeRangeRequest } from './range-codec.js';
+import {
+  beginBytes,
+  BLOCK_BYTES,
+  factsBytes,
+  keptBytes,
+  readBegin,
+  readBelow,
+  readBlock,
+  readChecksum,
+  readFacts,
+  readIndexAfter,
+  readKept,
+  readLineSums,
+  readList,
+  readPartition,
+  readSegment,
+  segmentBytes,
+  writeBegin,
+  writeBlock,
+  writeFacts,
+  writeKept,
+  writeLineSums,
+  writePartition,
+  writeSegment,
+} from './transfer-codec.js';
+
+/** The kind numbers on the wire. batch-codec.ts defines two more. */
+const KINDS = {
+  append: 0,
+  'append-reply': 1,
+  'transfer-begin': 2,
+  'transfer-segment': 3,
+  'transfer-taken': 4,
+  'transfer-verify': 5,
+  'transfer-released': 40,
+  'shard-request': 6,
+  'shard-reply': 7,
+  'shard-suspect': 25,
+  'transfer-kept': 20,
+  'transfer-facts': 21,
+  'range-request': 29,
+  'range-reply': 30,
+} as const satisfies Readonly<Record<DataMessage['type'], number>>;
+/** A prefix that adds the durable or flushed index to the following message. */
+const WITH_DISK = 26;
+/** The kind of a TransferFacts that is followed by its line sums. */
+const FACTS_WITH_SUMS = 31;
+const TYPES = new Map(
+  (Object.keys(KINDS) as readonly DataMessage['type'][]).map((type) => [KINDS[type] as number, type]),
+);
+
+export const STATUSES = ['matched', 'gap', 'not-yet', 'stale'] as const satisfies readonly AppendReply['status'][];
+
+/** An upper bound on the size of any message's kind and numeric fields. */
+const FIXED_BYTES = 96;
+/** The size of an entry's epoch and length. */
+const ENTRY_BYTES = 16;
+
+/** Returns a close upper bound on the encoded size of the message. */
+export function dataMessageBytes(message: DataMessage): number {
+  switch (message.type) {
+    case 'append':
+      return message.entries.reduce((sum, { bytes }) => sum + bytes.length + ENTRY_BYTES, FIXED_BYTES);
+    case 'transfer-begin':
+      return FIXED_BYTES + beginBytes(message);
+    case 'transfer-segment':
+      return FIXED_BYTES + segmentBytes(message);
+    case 'transfer-released':
+      return FIXED_BYTES + BLOCK_BYTES + message.bytes.length;
+    case 'transfer-facts':
+      return FIXED_BYTES + factsBytes(message);
+    case 'transfer-kept':
+      return FIXED_BYTES + keptBytes(message);
+    case 'shard-reply':
+      return FIXED_BYTES + shardReplyBytes(message);
+    case 'range-request':
+      return FIXED_BYTES + message.ranges.length * RANGE_BYTES;
+    case 'range-reply':
+      return FIXED_BYTES + message.terms.byteLength;
+    case 'append-reply':
+    case 'transfer-taken':
+    case 'transfer-verify':
+    case 'shard-request':
+    case 'shard-suspect':
+      return FIXED_BYTES;
+    default:
+      return assertNever(message, 'data message');
+  }
+}
+
+/** Writes a message, copying all its bytes. */
+export function writeDataMessage(writer: ByteWriter, message: DataMessage): void {
+  const { type } = message;
+  const onDisk = type === 'append' ? message.durableIndex : type === 'append-reply' ? message.flushedIndex : undefined;
+  if (onDisk !== undefined) writer.uint8(WITH_DISK).varint(onDisk);
+  writer.uint8(type === 'transfer-facts' && message.lineSums !== undefined ? FACTS_WITH_SUMS : KINDS[type]);
+  switch (message.type) {
+    case 'append':
+      return writeAppend(writer, message);
+    case 'append-reply':
+      writePartition(writer, message).uint8(STATUSES.indexOf(message.status));
+      writer.varint(message.epoch).varint(message.joinIndex).varint(message.index);
+      writer.varint(message.appliedIndex).varint(message.freeBytes).uint8(PRESSURES.indexOf(message.pressure));
+      return;
+    case 'transfer-begin':
+      return writeBegin(writer, message);
+    case 'transfer-segment':
+      return writeSegment(writer, message);
+    case 'transfer-released':
+      writePartition(writer, message).varint(message.number).float64(message.checksum);
+      return writeBlock(writer, message.bytes);
+    case 'transfer-kept':
+      return writeKept(writer, message);
+    case 'transfer-facts':
+      writeFacts(writer, message);
+      return writeLineSums(writer, message.lineSums);
+    case 'transfer-taken':
+      writePartition(writer, message).varint(message.joinIndex);
+      writer.varint(message.number).varint(message.index).float64(message.digest);
+      return;
+    case 'transfer-verify':
+      writePartition(writer, message).varint(message.joinIndex).varint(message.index);
+      return;
+    case 'shard-request':
+      writer.varint(message.group).varint(message.requestId).varint(message.stripe);
+      return;
+    case 'shard-reply':
+      return writeShardReply(writer, message);
+    case 'range-request':
+      return writeRangeRequest(writer, message);
+    case 'range-reply':
+      return writeRangeReply(writer, message);
+    case 'shard-suspect':
+      writer.varint(message.group).varint(message.stripe);
+      return;
+    default:
+      assertNever(message, 'data message');
+  }
+}
+
+/**
+ * Reads a message. Its byte strings are views of the buffer of `reader`, which must not change afterwards.
+ * @throws MalformedBytes
+ */
+export function readDataMessage(reader: ByteReader): DataMessage {
+  const kind = reader.uint8();
+  if (kind === WITH_DISK) return readWithDisk(reader);
+  if (kind === FACTS_WITH_SUMS) {
+    const facts = readFacts(reader);
+    return { ...facts, lineSums: readLineSums(reader, facts.length) };
+  }
+  const type = TYPES.get(kind);
+  switch (type) {
+    case undefined:
+      throw new MalformedBytes('data message of unknown kind');
+    case 'append':
+      return readAppend(reader);
+    case 'append-reply':
+      return readAppendReply(reader);
+    case 'transfer-begin':
+      return readBegin(reader);
+    case 'transfer-segment':
+      return readSegment(reader);
+    case 'transfer-released':
+      return {
+        type,
+        ...readPartition(reader),
+        number: reader.varint(),
+        checksum: readChecksum(reader),
+        bytes: readBlock(reader),
+      };
+    case 'transfer-kept':
+      return readKept(reader);
+    case 'transfer-facts':
+      return readFacts(reader);
+    case 'transfer-taken': {
+      const name = readPartition(reader);
+      const joinIndex = reader.varint();
+      const number = reader.varint();
+      const index = reader.varint();
+      return { type, ...name, joinIndex, number, index, digest: readChecksum(reader) };
+    }
+    case 'transfer-verify': {
+      const name = readPartition(reader);
+      const joinIndex = reader.varint();
+      return { type, ...name, joinIndex, index: reader.varint() };
+    }
+    case 'shard-request': {
+      const group = reader.varint();
+      const requestId = reader.varint();
+      return { type, group, requestId, stripe: reader.varint() };
+    }
+    case 'shard-reply':
+      return readShardReply(reader);
+    case 'range-request':
+      return readRangeRequest(reader);
+    case 'range-reply':
+      return readRangeReply(reader);
+    case 'shard-suspect': {
+      const group = reader.varint();
+      return { type, group, stripe: reader.varint() };
+    }
+    default:
+      return assertNever(type, 'data message');
+  }
+}
+
+function readWithDisk(reader: ByteReader): DataMessage {
+  const index = reader.varint();
+  const kind = reader.uint8();
+  if (kind === KINDS.append) return readAppend(reader, index);
+  if (kind === KINDS['append-reply']) return readAppendReply(reader, index);
+  throw new MalformedBytes('a data message of that kind has no durable index');
+}
+
+/** Writes an Append. The entries' indexes follow from prevIndex and are not sent. */
+function writeAppend(writer: ByteWriter, message: Append): void {
+  writePartition(writer, message).varint(message.epoch).varint(message.joinIndex);
+  writer.varint(message.prevIndex).varint(message.prevEpoch).varint(message.commitIndex);
+  writer.varint(message.entries.length);
+  let index = message.prevIndex;
+  for (const entry of message.entries) {
+    assert(entry.index === ++index, 'entries of an Append follow one another');
+    writer.varint(entry.epoch).lengthAndBytes(entry.bytes);
+  }
+  writer.varint(message.askedBytes);
+}
+
+function readAppend(reader: ByteReader, durableIndex?: number): Append {
+  const { group, position } = readPartition(reader);
+  const epoch = reader.varint();
+  const joinIndex = reader.varint();
+  const prevIndex = reader.varint();
+  const prevEpoch = reader.varint();
+  const commitIndex = reader.varint();
+  const entries = readList(reader, (at): LogEntry => {
+    const index = readIndexAfter(prevIndex, at);
+    const entryEpoch = reader.varint();
+    return { index, epoch: entryEpoch, bytes: reader.lengthAndBytes() };
+  });
+  const askedBytes = reader.varint();
+  return {
+    type: 'append',
+    group,
+    position,
+    epoch,
+    joinIndex,
+    prevIndex,
+    prevEpoch,
+    commitIndex,
+    entries,
+    askedBytes,
+    durableIndex,
+  };
+}
+
+function readAppendReply(reader: ByteReader, flushedIndex?: number): AppendReply {
+  const { group, position } = readPartition(reader);
+  const status = readStatus(reader);
+  const epoch = reader.varint();
+  const joinIndex = reader.varint();
+  const index = reader.varint();
+  const appliedIndex = reader.varint();
+  const freeBytes = reader.varint();
+  const pressure = readPressure(reader);
+  return {
+    type: 'append-reply',
+    group,
+    position,
+    status,
+    epoch,
+    joinIndex,
+    index,
+    appliedIndex,
+    freeBytes,
+    pressure,
+    flushedIndex,
+  };
+}
+
+export function readStatus(reader: ByteReader): AppendReply['status'] {
+  const status = STATUSES[reader.uint8()];
+  if (status === undefined) throw new MalformedBytes('reply to an Append with an unknown status');
+  return status;
+}
+
+export function readPressure(reader: ByteReader): Pressure {
+  const pressure = PRESSURES[reader.uint8()];
+  if (pressure === undefined) throw new MalformedBytes('reply to an Append with an unknown pressure');
+  return pressure;
+}
+
+type Parity = NonNullable<ShardReply['parity']>;
+
+/** The size of a contribution's position and checksum. */
+const CONTRIBUTION_BYTES = 9;
+
+/** Returns the encoded size of a holder's reply to a shard request. The corresponding readers throw MalformedBytes. */
+function shardReplyBytes({ data, parity }: ShardReply): number {
+  const dataBytes = data.reduce((sum, { bytes }) => sum + CONTRIBUTION_BYTES + BLOCK_BYTES + bytes.length, 0);
+  if (parity === null) return dataBytes;
+  return dataBytes + parity.contributions.length * CONTRIBUTION_BYTES + BLOCK_BYTES + parity.bytes.length;
+}
+
+function writeShardReply(writer: ByteWriter, message: ShardReply): void {
+  writer.varint(message.group).varint(message.requestId).varint(message.epoch).varint(message.data.length);
+  for (const shard of message.data) {
+    writeContribution(writer, shard);
+    writeBlock(writer, shard.bytes);
+  }
+  writer.uint8(message.parity === null ? 0 : 1);
+  if (message.parity !== null) writeParity(writer, message.parity);
+}
+
+function readShardReply(reader: ByteReader): ShardReply {
+  const group = reader.varint();
+  const requestId = reader.varint();
+  const epoch = reader.varint();
+  const data = readList(reader, () => readShard(reader), LIMITS.maxDataPositions);
+  refuseRepeated(data);
+  const parity = readBelow(reader, 2, 'number of parity shards') === 1 ? readParity(reader) : null;
+  return { type: 'shard-reply', group, requestId, epoch, data, parity };
+}
+
+function writeParity(writer: ByteWriter, { index, contributions, bytes }: Parity): void {
+  writer.varint(index).varint(contributions.length);
+  for (const contribution of contributions) writeContribution(writer, contribution);
+  writeBlock(writer, bytes);
+}
+
+function readParity(reader: ByteReader): Parity {
+  const index = readBelow(reader, LIMITS.maxParityPositions, 'parity index');
+  const contributions = readList(reader, () => readContribution(reader), LIMITS.maxDataPositions);
+  refuseRepeated(contributions);
+  return { index, contributions, bytes: readBlock(reader) };
+}
+
+function writeContribution(writer: ByteWriter, { position, checksum }: Contribution): void {
+  writer.varint(position).float64(checksum);
+}
+
+function readContribution(reader: ByteReader): Contribution {
+  const position = readBelow(reader, LIMITS.maxDataPositions, 'data position');
+  return { position, checksum: readChecksum(reader) };
+}
+
+/** Throws MalformedBytes if a position occurs more than once. */
+function refuseRepeated(shards: readonly Contribution[]): void {
+  if (new Set(shards.map(({ position }) => position)).size < shards.length) {
+    throw new MalformedBytes('a position is given twice');
+  }
+}
+
+function readShard(reader: ByteReader): DataShard {
+  const { position, checksum } = readContribution(reader);
+  return { position, checksum, bytes: readBlock(reader) };
+}

@@ -1,0 +1,565 @@
+/**
+ * Assumes and relinquishes this node's roles in one group as the cluster map dictates (docs/internals/replication.md).
+ * GroupReplica owns it and feeds the role objects directly, so no request or entry passes through here.
+ *
+ * I11: a role that holds data is assumed only by a node that has the data (a replica, a complete learner, or the
+ * successor of either, I29), or when the group starts empty. A primary is never a learner. A node that is out of the
+ * group, or restarts its resync, keeps bytes that need not be sent again (reusable-segments.ts) and its last state
+ * (retained-copy.ts), but none of that is known to be current.
+ */
+import { assert, assertNever } from '../../base/assert.js';
+import type { RetainedReport } from '../cluster/leases/heartbeat.js';
+import {
+  isFormer,
+  learnersOf,
+  membersOf,
+  shardPositionOf,
+  primaryOf,
+  roleIn,
+  sameMember,
+  type Group,
+  type GroupMember,
+} from '../cluster/map/cluster-map.js';
+import type { ValuePacker } from '../compression/value-packer.js';
+import type { ErasureCodec } from '../erasure/erasure-codec.js';
+import type { KeyHash } from '../store/index/key-hash.js';
+import { STANDARD_LAYOUT, type SegmentLayout } from '../store/segments/layout.js';
+import { PartitionStore } from '../store/segments/partition-store.js';
+import { segmentCharge } from '../store/segments/segment.js';
+import { cleanableParityBytes } from './cleanable-parity.js';
+import { costOfEntry, EMPTY_HEADER } from './codecs/entry-codec.js';
+import { type GroupHoldings, heldPositions, type LiveHoldings, type PartitionImage } from './group-image.js';
+import type { GroupJournal } from './group-journal.js';
+import type { NodeMemory } from './memory/node-memory.js';
+import type { DataShard, GroupPort } from './messages.js';
+import { Notes } from './notes.js';
+import { ParityFolds, ParityShards } from './parity-shards.js';
+import { PartitionLog } from './partition-log.js';
+import { applierTo, applyThrough, imageOfState, type PartitionState } from './partition-state.js';
+import { Primary, type PartitionConfiguration } from './primary.js';
+import { Receiver, type ReceiverConfiguration } from './receiver.js';
+import { RecordedStore } from './recorded-store.js';
+import { KeptSums, type MemorySums } from './resync/kept-sums.js';
+import type { ResyncNeed } from './resync/resync-space.js';
+import { type ReusableSegments, ReusableShards, SegmentCandidates } from './resync/reusable-segments.js';
+import { TransferPace } from './resync/transfer-pace.js';
+import { RetainedCopy } from './retained-copy.js';
+
+export interface GroupRolesDeps {
+  readonly self: GroupMember;
+  readonly k: number;
+  readonly m: number;
+  readonly hash: KeyHash;
+  /** The codec for (k, m). */
+  readonly codec: ErasureCodec;
+  /** Defaults to the standard layout. */
+  readonly layout?: SegmentLayout;
+  /** The key size limit for layouts with small segments, in tests. */
+  readonly maxKeyBytes?: number;
+  /** The node's memory accounting: what it holds and may still allocate. */
+  readonly memory: NodeMemory;
+  /** The packer, which knows the compression dictionaries. By default no value is compressed. */
+  readonly packer?: ValuePacker;
+  /** The transfer rate limiter shared by all groups of this node. Unlimited by default. */
+  readonly pace?: TransferPace;
+  /** The data that an earlier incarnation left for this shard position. Ownership of its memory is taken over. */
+  readonly inherited?: GroupHoldings | undefined;
+  /** Undefined if the node never has a journal. */
+  readonly journal?: GroupJournal | undefined;
+  readonly port: GroupPort;
+}
+
+/** This node's role and state for one partition. */
+export type Holding =
+  | { readonly role: 'primary'; readonly primary: Primary; readonly state: PartitionState }
+  | { readonly role: 'receiver'; readonly receiver: Receiver };
+
+export class GroupRoles {
+  /** Set at a parity position. */
+  readonly parity: ParityShards | undefined;
+  readonly sums = new KeptSums(() => this.countMemory());
+  /** The primaries among the holdings. */
+  primaries: readonly Primary[] = [];
+  private readonly deps: GroupRolesDeps;
+  private group: Group;
+  /** The holdings by data position. Read-only for other classes. */
+  readonly holdings: (Holding | undefined)[];
+  private readonly folds: readonly (ParityFolds | undefined)[];
+  /** The parity shards, if this node has a parity position. */
+  readonly reusableShards: ReusableShards | undefined;
+  /** At a data position, the reusable segments of that partition. */
+  private readonly candidates: SegmentCandidates;
+  /** At a data position, the segments that were being released when a parity holder was removed (I64 d). */
+  readonly released = new SegmentCandidates();
+  /** The predecessor's partition images, kept until this incarnation has taken up its roles. */
+  private inherited: readonly PartitionImage[] = [];
+  readonly retained = new RetainedCopy();
+  private attempt = 0;
+  /** The partitions for which this attempt uses the retained state. */
+  private orphans: readonly number[] = [];
+  /**
+   * Set when this node has handed over and is a former member. It keeps its state for its image, as a replica without a
+   * primary (I35).
+   */
+  private hasDeparted = false;
+  /** The shard position that this node holds or is a learner for. */
+  private readonly shardPosition: number;
+
+  constructor({ inherited, ...parts }: GroupRolesDeps, group: Group) {
+    const { self, k, m, codec, memory } = parts;
+    const shardPosition = shardPositionOf(group, self.nodeId);
+    const layout = parts.layout ?? STANDARD_LAYOUT;
+    this.deps = parts;
+    this.group = group;
+    this.shardPosition = shardPosition;
+    this.parity =
+      shardPosition >= k && m > 0 ? new ParityShards(codec, shardPosition - k, layout, memory.pool) : undefined;
+    this.reusableShards = this.parity && new ReusableShards(this.parity, k);
+    this.holdings = Array.from({ length: k }, () => undefined);
+    this.folds = Array.from({ length: k }, (_, position) =>
+      this.parity === undefined ? undefined : new ParityFolds(this.parity, position),
+    );
+    this.candidates = inherited?.kept ?? new SegmentCandidates();
+    if (inherited !== undefined) this.inherit(inherited);
+    memory.join(this);
+    this.take(group);
+    this.inherited = [];
+  }
+
+  /** The memory of the group's parity shards, which are blocks of the pool. */
+  get parityBytes(): number {
+    return this.parity?.heldBytes ?? 0;
+  }
+
+  get cleanableParityBytes(): number {
+    if (this.parity === undefined || !this.isInSync) return 0;
+    const tables = this.holdings.flatMap((_, position) => this.state(position)?.store.table ?? []);
+    return cleanableParityBytes(this.parity.heldBytes, tables, this.deps.memory.rules.policy);
+  }
+
+  get resyncNeed(): ResyncNeed | undefined {
+    if (this.attempt === 0) return undefined;
+    const { layout = STANDARD_LAYOUT } = this.deps;
+    const stripes = new Set<number>();
+    let longest: { readonly receiver: Receiver; readonly segments: number } | undefined;
+    for (const receiver of this.receivers()) {
+      const missing = receiver.missingSegments();
+      const segments = missing.length + (receiver.state?.store.table.count ?? 0);
+      if (missing.length > 0 && segments > (longest?.segments ?? 0)) longest = { receiver, segments };
+      for (const number of missing) if (this.parity?.shard(number) === undefined) stripes.add(number);
+    }
+    if (longest === undefined) return undefined;
+    const awaitedBytes = [...stripes].reduce((sum, number) => sum + segmentCharge(layout.sizeBytes(number)), 0);
+    const heldBytes = this.parity?.heldBytes ?? longest.receiver.state?.store.table.chargedBytes ?? 0;
+    return { awaitedBytes, finalBytes: heldBytes + awaitedBytes, longest: longest.receiver };
+  }
+
+  private countMemory(): MemorySums {
+    let heldBytes = (this.parity?.overheadBytes ?? 0) + this.retained.overheadBytes;
+    let promisedBytes = 0;
+    let transientBytes = 0;
+    for (const holding of this.holdings) {
+      if (holding === undefined) continue;
+      const state = holding.role === 'primary' ? holding.state : holding.receiver.state;
+      promisedBytes += holding.role === 'primary' ? holding.primary.promisedBytes : holding.receiver.promisedBytes;
+      if (state === undefined) continue;
+      const { index, table } = state.store;
+      heldBytes += index.heldBytes + table.overheadBytes + state.log.heldBytes;
+      promisedBytes += table.openGrowthBytes;
+      transientBytes += state.log.heldBytes;
+      if (holding.role === 'primary') {
+        heldBytes += holding.primary.frameBytes;
+        transientBytes += holding.primary.frameBytes;
+      } else if (this.parity === undefined) {
+        // A data holder's grant ends when it becomes primary.
+        transientBytes += holding.receiver.promisedBytes;
+      }
+    }
+    return { heldBytes, promisedBytes, transientBytes };
+  }
+
+  /** The Raft index of this node's current join attempt, or 0 if there is none. */
+  get joinIndex(): number {
+    return this.attempt;
+  }
+
+  get isInSync(): boolean {
+    return this.group.inSync.some((member) => sameMember(member, this.deps.self));
+  }
+
+  /** The memory retained for the current or next resync attempt, excluding parity shards. */
+  get candidateBytes(): number {
+    return this.candidates.heldBytes;
+  }
+
+  get retainedReport(): readonly RetainedReport[] {
+    const { retained, orphans } = this;
+    if (!retained.hasShards) return [];
+    const isReconciled = orphans.length > 0 && orphans.every((position) => retained.isReconciled(position));
+    const readyJoinIndex = isReconciled && this.deps.journal?.mayComplete !== false ? this.attempt : 0;
+    return [{ group: this.group.id, partitions: retained.report, readyJoinIndex }];
+  }
+
+  /** Returns a segment from before this node left the group, if it still has the raw bytes. They are borrowed. */
+  keptShard(stripe: number): DataShard | undefined {
+    const kept = this.candidates.find(stripe);
+    return kept && { position: this.shardPosition, ...kept };
+  }
+
+  *receivers(): IterableIterator<Receiver> {
+    for (const holding of this.holdings) if (holding?.role === 'receiver') yield holding.receiver;
+  }
+
+  /** Returns this node's state of a partition, in any role. */
+  state(position: number): PartitionState | undefined {
+    const holding = this.holdings[position];
+    return holding?.role === 'primary' ? holding.state : holding?.receiver.state;
+  }
+
+  /** Recreates a stripe's corrupt parity shard from the local raw segments. The remaining segments are owed. */
+  resetShard(number: number): void {
+    this.parity?.reset(number);
+    for (let position = 0; position < this.deps.k; position++) {
+      const state = this.state(position);
+      if (state !== undefined) this.folds[position]?.refoldRaw(state.store);
+    }
+  }
+
+  /** Assumes and relinquishes roles according to the group's current map. */
+  take(group: Group): void {
+    const hasRestartedEmpty = this.restartsEmpty(group);
+    const hasLost = group.lossGeneration !== this.group.lossGeneration;
+    const { self, k } = this.deps;
+    const shardPosition = shardPositionOf(group, self.nodeId);
+    assert(
+      shardPosition < 0 || shardPosition === this.shardPosition,
+      'a replica has one position in its group, and another position needs a new replica',
+    );
+    this.keepReleased(group);
+    this.hasDeparted = isFormer(group, self) && !hasLost && (this.hasDeparted || this.isInSync);
+    this.group = group;
+    const { joinIndex = 0, orphans = [] } = group.joining.find((member) => sameMember(member, self)) ?? {};
+    const isOutOrRejoining =
+      !this.isInSync && !this.hasDeparted && (joinIndex === 0 || joinIndex !== this.attempt || hasLost);
+    if (hasRestartedEmpty || isOutOrRejoining) this.layDown();
+    // The state belongs to what was lost, in any role, or can no longer be used.
+    const isObsolete = hasRestartedEmpty || shardPosition < 0;
+    if (isObsolete) this.giveUpKept();
+    // The group continues without these states. Checksums still tell which shards are of use (I61 c).
+    if (hasLost) this.retained.dropStates();
+    if (joinIndex > 0 && joinIndex !== this.attempt) this.reusableShards?.begin();
+    this.attempt = joinIndex;
+    this.orphans = orphans;
+    for (let position = 0; position < k; position++) this.takeRole(position);
+    this.primaries = this.holdings.flatMap((holding) => (holding?.role === 'primary' ? [holding.primary] : []));
+    // The listed segments have been adopted, and the others are useless.
+    if (this.isInSync) {
+      this.candidates.clear();
+      this.retained.clear();
+    }
+    this.deps.port.onRolesChanged();
+  }
+
+  private keepReleased(next: Group): void {
+    const { shardPosition, group } = this;
+    const { k, m, self } = this.deps;
+    if (shardPosition >= k) return;
+    const store = this.state(shardPosition)?.store;
+    const { length } = membersOf(next, k, shardPosition);
+    if (length > m || roleIn(next, k, shardPosition, self) !== 'primary') this.released.clear();
+    else if (store !== undefined && length < membersOf(group, k, shardPosition).length)
+      this.released.keep(store, 'releasing');
+  }
+
+  /** Frees the memory that this node, while out of the group, retains only to avoid a transfer. */
+  giveBackKept(): void {
+    this.released.clear();
+    this.retained.dropReplaced();
+    if (!this.isInSync && !this.hasDeparted && this.attempt === 0 && !this.isKeptNeeded) this.giveUpKept();
+  }
+
+  /** Whether the group depends on what this node has retained, or would after one more failure (I60). */
+  private get isKeptNeeded(): boolean {
+    const spare = this.group.inSync.length - this.deps.k;
+    return spare < 0 ? this.retained.hasShards : spare === 0 && this.retained.hasStates;
+  }
+
+  private tryGiveUpKept(position: number): boolean {
+    this.retained.dropReplaced();
+    if (this.isKeptNeeded) return false;
+    this.keptAt(position).giveUp();
+    return true;
+  }
+
+  /** Relinquishes all roles and hands over their state. Called when the process exits and acknowledges nothing more. */
+  exportImages(): GroupHoldings {
+    if ([...this.receivers()].some(({ isComplete }) => !isComplete)) this.layDown();
+    const partitions = this.holdings.flatMap((_, position) => this.takeOut(position) ?? []);
+    this.primaries = [];
+    const { id: group, logStarts } = this.group;
+    const incarnations = partitions.length > 0 ? [this.deps.self.incarnation] : [];
+    const parity = this.parity?.takeOut() ?? { shards: [], owed: [] };
+    const { shardPosition, hasDeparted, candidates: kept } = this;
+    return { group, shardPosition, logStarts, incarnations, hasDeparted, partitions, parity, kept };
+  }
+
+  private takeOut(position: number): PartitionImage | undefined {
+    const holding = this.holdings[position];
+    const state = this.state(position);
+    if (state === undefined) return undefined;
+    if (holding?.role === 'primary') this.resign(position, holding);
+    this.holdings[position] = undefined;
+    return imageOfState(position, state);
+  }
+
+  /**
+   * Returns the committed state for an image. Returns `changing` if a primary has uncommitted changes, and undefined if
+   * some state is missing or has not arrived yet.
+   */
+  liveHoldings(): LiveHoldings | 'changing' | undefined {
+    const partitions: PartitionImage[] = [];
+    for (const position of heldPositions({ shardPosition: this.shardPosition, logStarts: this.group.logStarts })) {
+      const holding = this.holdings[position];
+      const state = this.state(position);
+      if (state === undefined || (holding?.role === 'receiver' && !holding.receiver.isSettled)) return undefined;
+      partitions.push(imageOfState(position, state));
+    }
+    if (this.primaries.some(({ isAhead }) => isAhead)) return 'changing';
+    return { partitions, parity: this.parity?.all() ?? { shards: [], owed: [] } };
+  }
+
+  /** Turns the primary's state into that of a replica. */
+  private resign(position: number, { primary, state }: Extract<Holding, { role: 'primary' }>): void {
+    primary.resign();
+    // The raw bytes that an acting primary kept beside its parity shard were a cache.
+    this.folds[position]?.dropSealedBytes(state.store);
+  }
+
+  /** Closes the roles when this node holds neither a shard position nor any data of the group. */
+  close(): void {
+    assert(
+      shardPositionOf(this.group, this.deps.self.nodeId) < 0,
+      'a node with a position in a group has a role in it',
+    );
+    this.deps.memory.leave(this);
+  }
+
+  /**
+   * Returns whether a partition of which this node may hold data has restarted empty since the last map. It does not
+   * matter when between the two maps that happened: a survivor's own partition never restarts empty, and no survivor
+   * has a parity position in a group in which one does.
+   */
+  private restartsEmpty(group: Group): boolean {
+    const shardPosition = shardPositionOf(group, this.deps.self.nodeId);
+    return group.logStarts.some(
+      (start, position) =>
+        start !== this.group.logStarts[position] && (shardPosition === position || shardPosition >= this.deps.k),
+    );
+  }
+
+  private takeRole(position: number): void {
+    const { group } = this;
+    const { self, k } = this.deps;
+    const holding = this.holdings[position];
+    const role = this.hasDeparted && holding !== undefined ? 'backup' : roleIn(group, k, position, self);
+    switch (role) {
+      case 'none':
+        this.drop(position);
+        return;
+      case 'primary':
+        if (holding?.role === 'primary') holding.primary.onConfiguration(this.partitionConfiguration(position));
+        else this.becomePrimary(position, holding?.receiver);
+        return;
+      case 'backup':
+      case 'learner':
+        if (holding?.role === 'receiver') holding.receiver.onConfiguration(this.receiverConfiguration(position));
+        else this.becomeReceiver(position, holding);
+        return;
+      default:
+        assertNever(role, 'role');
+    }
+  }
+
+  private becomePrimary(position: number, receiver: Receiver | undefined): void {
+    // A learner that becomes primary is briefly a replica.
+    receiver?.onConfiguration({ ...this.receiverConfiguration(position), joinIndex: 0 });
+    const state = receiver === undefined ? this.firstState(position) : receiver.state;
+    assert(state !== undefined, 'a primary has been a replica or a complete learner');
+    const primary = new Primary(
+      {
+        name: { group: this.group.id, position },
+        state,
+        folds: this.folds[position],
+        leads: (other) => this.holdings[other]?.role === 'primary',
+        newStore: () => new RecordedStore(state, this.deps),
+        memory: this.deps.memory,
+        sums: this.sums,
+        pace: this.deps.pace ?? new TransferPace(),
+        journal: this.deps.journal,
+        port: this.deps.port,
+      },
+      this.partitionConfiguration(position),
+    );
+    this.holdings[position] = { role: 'primary', primary, state };
+  }
+
+  private becomeReceiver(position: number, before: Extract<Holding, { role: 'primary' }> | undefined): void {
+    const configuration = this.receiverConfiguration(position);
+    const folds = this.folds[position];
+    if (before !== undefined) this.resign(position, before);
+    const state =
+      configuration.joinIndex > 0 ? this.orphanState(position) : (before?.state ?? this.firstState(position));
+    const receiver = new Receiver(
+      {
+        name: { group: this.group.id, position },
+        folds,
+        kept: this.keptAt(position),
+        tryGiveUpKept: () => this.tryGiveUpKept(position),
+        newStore: () => {
+          this.retained.onReplacing(position);
+          if (!this.deps.memory.hasSpareMemory(this.retained.overheadBytes)) this.retained.dropReplaced();
+          return this.newStore();
+        },
+        newLog: (index, epoch) => this.newLog(index, epoch),
+        memory: this.deps.memory,
+        journal: this.deps.journal,
+        port: this.deps.port,
+      },
+      configuration,
+      state,
+    );
+    this.holdings[position] = { role: 'receiver', receiver };
+  }
+
+  /** Returns the retained state if the partition is orphaned. Its segment list stands in for that of a primary (I12). */
+  private orphanState(position: number): PartitionState | undefined {
+    const { retained, candidates } = this;
+    const state = this.orphans.includes(position) ? retained.lend(position) : undefined;
+    if (state === undefined) return undefined;
+    const folds = this.folds[position];
+    if (folds === undefined) retained.reconcile(position, (segment) => candidates.tryRefill(state.store, segment));
+    else
+      this.keptAt(position).onList(state.store.sealedListings(), () =>
+        retained.reconcile(position, ({ number, checksum }) => folds.has(number, checksum)),
+      );
+    return state;
+  }
+
+  private partitionConfiguration(position: number): PartitionConfiguration {
+    const { group } = this;
+    const { self, k } = this.deps;
+    return {
+      epoch: group.epoch,
+      replicas: membersOf(group, k, position).filter((member) => !sameMember(member, self)),
+      learners: learnersOf(group, k, position),
+      holder: group.holders[position] ?? self.nodeId,
+      versionFloor: group.versionFloor,
+      undone: group.undone,
+      hasFormerMembers: group.former !== undefined,
+    };
+  }
+
+  private receiverConfiguration(position: number): ReceiverConfiguration {
+    const primary = this.hasDeparted || this.orphans.includes(position) ? undefined : primaryOf(this.group, position);
+    return { epoch: this.group.epoch, primary, joinIndex: this.attempt };
+  }
+
+  private inherit({ partitions, parity }: GroupHoldings): void {
+    this.parity?.putIn(parity);
+    if (this.isInSync) this.inherited = partitions;
+    else for (const image of partitions) this.retain(image.position, this.stateOf(image));
+    this.retained.hasShards = !this.isInSync;
+  }
+
+  /** Returns the initial state for an incarnation that is in sync without having been a learner. */
+  private firstState(position: number): PartitionState {
+    const image = this.inherited.find((partition) => partition.position === position);
+    const state = image === undefined ? this.emptyState(position) : this.stateOf(image);
+    this.deps.journal?.onLog(position, state.log, image !== undefined);
+    return state;
+  }
+
+  private stateOf(image: PartitionImage): PartitionState {
+    const { store, appliedIndex, header } = image;
+    const log = this.newLog(appliedIndex, image.appliedEpoch);
+    log.append(image.entries);
+    return { store, log, appliedIndex, header, notes: new Notes(header.notes) };
+  }
+
+  /** Used only when the partition itself starts empty. */
+  private emptyState(position: number): PartitionState {
+    const logStart = this.group.logStarts[position];
+    assert(logStart !== undefined, 'every partition has a log start');
+    return {
+      store: this.newStore(),
+      log: this.newLog(logStart, 0),
+      appliedIndex: logStart,
+      header: EMPTY_HEADER,
+      notes: new Notes(),
+    };
+  }
+
+  private newStore(): PartitionStore {
+    const { memory, hash, layout } = this.deps;
+    return new PartitionStore(memory.pool, layout ?? STANDARD_LAYOUT, hash);
+  }
+
+  private newLog(index: number, epoch: number): PartitionLog {
+    const { memory, layout = STANDARD_LAYOUT } = this.deps;
+    const costOf = (bytes: Uint8Array): number => (memory.isLimited ? costOfEntry(bytes, layout) : 0);
+    return new PartitionLog(index, epoch, costOf, memory.entryBuffers);
+  }
+
+  private keptAt(position: number): ReusableSegments {
+    return this.reusableShards?.at(position) ?? this.candidates;
+  }
+
+  /** Releases every role, but keeps the bytes and the complete states. */
+  private layDown(): void {
+    this.attempt = 0;
+    for (let position = 0; position < this.deps.k; position++) this.drop(position);
+    this.parity?.forgetOwed();
+  }
+
+  private giveUpKept(): void {
+    this.retained.clear();
+    this.candidates.clear();
+    this.parity?.clear();
+  }
+
+  private drop(position: number): void {
+    const holding = this.holdings[position];
+    if (holding === undefined) return;
+    if (holding.role === 'primary') this.resign(position, holding);
+    this.deps.journal?.onLaidDown();
+    const state = this.state(position);
+    this.holdings[position] = undefined;
+    if (state === undefined) return;
+    if (this.retained.tryTakeBack(position)) this.keepBytesOf(state.store);
+    else if (holding.role === 'primary' || holding.receiver.isSettled) this.retain(position, state);
+    else {
+      this.keepBytesOf(state.store);
+      state.store.clear();
+    }
+  }
+
+  /** Applies the rest of the log, which may have been acknowledged, and keeps the segments from before and after that. */
+  private retain(position: number, before: PartitionState): void {
+    const {
+      store,
+      header,
+      log: { lastIndex, lastEpoch },
+    } = before;
+    const state = { ...before };
+    this.keepBytesOf(store);
+    applyThrough(state, lastIndex, applierTo(store, this.folds[position], new Set()));
+    this.keepBytesOf(store);
+    const log = this.newLog(lastIndex, lastEpoch);
+    log.durableIndex = lastIndex;
+    this.retained.keep(position, { ...state, log }, Math.max(0, header.timeMs - header.clockOffsetMs));
+  }
+
+  private keepBytesOf(store: PartitionStore): void {
+    if (this.parity === undefined) this.candidates.keep(store);
+  }
+}

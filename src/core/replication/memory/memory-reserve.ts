@@ -1,0 +1,143 @@
+/**
+ * Computes the part of a node's memory limit that is withheld from writes, so that the operations that free memory
+ * never run out of it: deletes, moves, releases, and rebuilds of segments that are read or released
+ * (docs/internals/storage.md).
+ *
+ * The unit is the segment that a partition of that size would open next. The reserve covers:
+ * - for each partition held as primary or replica, the segment that cleaning moves records to, and the bytes of a
+ *   release in the log;
+ * - for each group whose parity the node holds, two shards, since a move may open a stripe that no other partition
+ *   uses;
+ * - once per node, the shards of one rebuild, and the blocks that a fold or a growing segment needs briefly;
+ * - spare regions of the pool, since small blocks do not always fill them.
+ */
+import type { ShardCounts } from '../../cluster/placement/shard-counts.js';
+import type { SegmentLayout } from '../../store/segments/layout.js';
+import { segmentCharge } from '../../store/segments/segment.js';
+import { REGION_BYTES } from '../../store/segments/slab-pool.js';
+
+const UNITS_PER_PARTITION = 2.5;
+const UNITS_PER_PARITY = 2;
+const MOMENTARY_UNITS = 2;
+const SPARE_REGIONS = 3;
+/** A memory limit below this multiple of its own reserve leaves almost nothing for values. */
+const MIN_RESERVES = 1.5;
+const CAP_STEP_BYTES = 256 * 1024;
+/**
+ * The fraction of the memory above the reserve that growing writes leave free. Without dead bytes, cleaning is too
+ * expensive.
+ */
+const SLACK_SHARE = 0.1;
+/**
+ * The approximate fraction of the memory limit that is granted to primaries at a time, divided among all partitions.
+ */
+const GRANT_SHARE = 1 / 32;
+const MAX_GRANT_BYTES = 4 * 1024 * 1024;
+const ENTRY_RESERVE_BYTES = 64 * 1024;
+
+/** The upper bound on a node's reported capacity in shard positions. */
+const MAX_PLACES = 1_000;
+
+/** The shape of a node in an RS(k, m) cluster. */
+export interface NodeShape {
+  readonly k: number;
+  readonly m: number;
+  readonly layout: SegmentLayout;
+  /** The node's shard positions. Defaults to those of a node in a new cluster, which holds every position once. */
+  readonly shardCounts?: ShardCounts;
+}
+
+type HeldShape = Omit<NodeShape, 'layout'>;
+
+function placesIn({ k, m, shardCounts }: HeldShape): ShardCounts {
+  return shardCounts ?? { data: k, parity: m };
+}
+
+/**
+ * Returns the number of partitions that a node holds in any role: one per data position, and k per group whose parity
+ * it holds.
+ */
+export function partitionsHeld(shape: HeldShape): number {
+  const { data, parity } = placesIn(shape);
+  return data + shape.k * parity;
+}
+
+/**
+ * Returns the size of the segments that a partition opens when a node is filled by k equal partitions and their m
+ * parities. It does not depend on this node's number of shard positions, because a partition is only as large as the
+ * other nodes of its group can hold.
+ */
+export function unitBytes(capBytes: number, { k, m, layout }: Omit<NodeShape, 'shardCounts'>): number {
+  return layout.sizeAtBytes(capBytes / (k + m));
+}
+
+export function reserveBytes(capBytes: number, shape: NodeShape): number {
+  const { k, m } = shape;
+  const { parity } = placesIn(shape);
+  const units = partitionsHeld(shape) * UNITS_PER_PARTITION + parity * UNITS_PER_PARITY + (k + m + 1) + MOMENTARY_UNITS;
+  return Math.ceil(units * unitBytes(capBytes, shape)) + SPARE_REGIONS * REGION_BYTES;
+}
+
+/** Returns the bytes above the reserve that growing writes leave free. */
+export function slackBytes(capBytes: number, shape: NodeShape): number {
+  const share = (capBytes - reserveBytes(capBytes, shape)) * SLACK_SHARE;
+  // One partition may be larger than the others, and need a larger segment to move to.
+  return Math.floor(Math.max(share, segmentCharge(shape.layout.largestBytes) + ENTRY_RESERVE_BYTES));
+}
+
+/** Returns the memory granted at a time to a remote primary while memory is plentiful (`MemoryGrant`). */
+export function usualGrantBytes(capBytes: number, shape: NodeShape): number {
+  const min = 1.25 * unitBytes(capBytes, shape) + ENTRY_RESERVE_BYTES;
+  return Math.min(MAX_GRANT_BYTES, Math.max(min, (capBytes * GRANT_SHARE) / Math.max(1, partitionsHeld(shape))));
+}
+
+/**
+ * Returns the smallest memory limit, in steps of 256 KiB, such that it and every larger limit leave memory for values.
+ * A smaller limit may also work because its segments are smaller, but some larger limit would then fail, and adding
+ * memory must never be a mistake.
+ */
+export function minMemoryLimitBytes(shape: NodeShape): number {
+  // A higher limit has larger units, up to the largest segment. Beyond that the reserve is constant.
+  const settledBytes = partitionsHeld(shape) * shape.layout.largestBytes * 64;
+  let min = Math.max(CAP_STEP_BYTES, Math.ceil(settledBytes / CAP_STEP_BYTES) * CAP_STEP_BYTES);
+  while (min > CAP_STEP_BYTES && isEnough(min - CAP_STEP_BYTES, shape)) min -= CAP_STEP_BYTES;
+  return min;
+}
+
+/** Returns the memory limit, or the minimum if it is too low for the node's shard positions. */
+export function sufficientLimitBytes(capBytes: number, shape: NodeShape): number {
+  return capBytes === Infinity || isEnough(capBytes, shape) ? capBytes : minMemoryLimitBytes(shape);
+}
+
+/**
+ * Returns how many shard positions a node has capacity for, including the reserve for each. It counts those of a node
+ * in a new cluster, for which every valid limit suffices, plus as many more as fit. The extra ones are counted as
+ * parity, which needs more memory. The data in them is not considered.
+ */
+export function mostPlaces(capBytes: number, shape: NodeShape): number {
+  if (capBytes === Infinity) return MAX_PLACES;
+  const { k, m } = shape;
+  const held = placesIn(shape);
+  let [data, parity] = [Math.max(held.data, k), Math.max(held.parity, m)];
+  const fits = (): boolean => isEnough(capBytes, { ...shape, shardCounts: { data, parity } });
+  let max = Math.max(held.data + held.parity, k + m);
+  while (max < MAX_PLACES && fits()) {
+    max = data + parity;
+    if (m === 0) data++;
+    else parity++;
+  }
+  return max;
+}
+
+/**
+ * Returns whether the memory limit suffices. Grants are never revoked, every partition keeps a segment open, and a pool
+ * region counts in full even if barely used. With less memory, a node could be filled by reservations and hold no data.
+ */
+export function isEnough(capBytes: number, shape: NodeShape): boolean {
+  const reserve = reserveBytes(capBytes, shape);
+  const partitions = partitionsHeld(shape);
+  const promised =
+    (partitions - placesIn(shape).data) * usualGrantBytes(capBytes, shape) +
+    partitions * segmentCharge(unitBytes(capBytes, shape));
+  return capBytes >= Math.max(MIN_RESERVES * reserve, reserve + slackBytes(capBytes, shape) + promised + REGION_BYTES);
+}

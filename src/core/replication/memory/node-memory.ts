@@ -1,0 +1,467 @@
+/**
+ * Accounts for the memory that a node's data side holds and may still allocate under `--max-memory`
+ * (docs/internals/storage.md). All groups share one instance.
+ *
+ * Held memory is everything in use: regions of the pool (raw segments, parity shards, tails), indexes, tables, logs,
+ * and the buffers that transfers and rebuilds register. Two further amounts are promised and kept free: the growth of
+ * open segments, and this node's grants to remote primaries, which may send entries of that cost without asking
+ * (`MemoryGrant`).
+ *
+ * Invariant: held <= limit. Writes are admitted only while
+ *   held + growth of open segments + grants + reserve <= limit,
+ * so that their consequences always fit. The reserve is for operations that free memory (memory-reserve.ts) and is
+ * never granted. The pool's idle memory does not count as held: it was used within the limit before, and is reused
+ * first (store/segments/slab-pool.ts).
+ *
+ * I59: decoded data, logs and transfer buffers are *transient*. They are held, but never count as a shortage, so no
+ * value is evicted or refused for them. In a full node they borrow the slack.
+ *
+ * A limit that is lowered below the usage is a target (I48 d). The node then descends: it reclaims memory continuously,
+ * and the limit of the invariant follows the usage down.
+ */
+import { type BufferPool, withoutRecycling } from '../../../base/buffer-pool.js';
+import { LIMITS } from '../../../base/limits.js';
+import type { ShardCounts } from '../../cluster/placement/shard-counts.js';
+import { type MemoryRules } from '../../store/reclaim/memory-cap.js';
+import type { SlabPool } from '../../store/segments/slab-pool.js';
+import type { KeptSums } from '../resync/kept-sums.js';
+import { type ResyncNeed, ResyncSpace } from '../resync/resync-space.js';
+import { DeadByteBudget } from './dead-byte-budget.js';
+import {
+  isEnough,
+  minMemoryLimitBytes,
+  mostPlaces,
+  partitionsHeld,
+  reserveBytes,
+  slackBytes,
+  sufficientLimitBytes,
+  unitBytes,
+  usualGrantBytes,
+  type NodeShape,
+} from './memory-reserve.js';
+
+/** A part of the data side that holds memory outside the pool and has promised more. */
+export interface MemoryUser {
+  /** The memory that it holds outside the pool, and the memory that it has promised. */
+  readonly sums: Pick<KeptSums, 'kept' | 'now' | 'isTrue' | 'forget'>;
+  /** The bytes of pool blocks that only remote primaries can free. */
+  readonly parityBytes: number;
+  /** The part of those bytes that they can free without evicting. */
+  readonly cleanableParityBytes?: number;
+  /** Set while segments of a resync are still to come. */
+  readonly resyncNeed?: ResyncNeed | undefined;
+}
+
+/**
+ * A node's memory pressure. With `none`, values may grow. With `relieving` they may not, but memory is being freed.
+ * With `full` they may not, and no memory will be freed without help.
+ */
+export const PRESSURES = ['none', 'relieving', 'full'] as const;
+export type Pressure = (typeof PRESSURES)[number];
+
+/** The largest fraction of the memory limit that the log retained for one learner may take. */
+const LEARNER_LOG_SHARE = 1 / 16;
+/** A full node asks the groups with at least this fraction of the largest group's parity memory to free memory. */
+const RECLAIM_SHARE = 1 / 2;
+/** A node asks other nodes for help if it keeps unused values for less than this fraction of the time that they do. */
+const WARMER_SHARE = 4 / 5;
+/** The memory that a descending node frees at a time, in units. */
+const DESCENT_UNITS = 4;
+/**
+ * The share of the slack that cached segments leave free: `new` ones that are rebuilt for the cache, `kept` ones that
+ * are in it, those that are rebuilt `ahead` of a learner's stream, and those that are then `awaited` by it. The gaps
+ * keep one kind from displacing the next as soon as it is rebuilt.
+ */
+const FREE_SLACK_SHARES = { new: 7 / 8, kept: 5 / 8, ahead: 3 / 8, awaited: 1 / 8 } as const;
+
+interface Share {
+  readonly reserveBytes: number;
+  readonly unitBytes: number;
+  readonly slackBytes: number;
+  readonly usualGrantBytes: number;
+  readonly mostPlaces: number;
+  /** The minimum memory limit for the node's shard positions if its own limit is too low for them, otherwise 0. */
+  readonly wantedCapBytes: number;
+}
+
+/** @param targetBytes Decides what the node takes on: grants and shard positions. */
+function shareOf(maxBytes: number, shape: NodeShape, targetBytes = maxBytes): Share {
+  const isLimited = maxBytes !== Infinity;
+  return {
+    reserveBytes: isLimited ? reserveBytes(maxBytes, shape) : 0,
+    unitBytes: unitBytes(maxBytes, shape),
+    slackBytes: isLimited ? slackBytes(maxBytes, shape) : 0,
+    usualGrantBytes: usualGrantBytes(targetBytes, shape),
+    mostPlaces: mostPlaces(targetBytes, shape),
+    wantedCapBytes: isLimited && !isEnough(maxBytes, shape) ? minMemoryLimitBytes(shape) : 0,
+  };
+}
+
+export class NodeMemory {
+  readonly pool: SlabPool;
+  /** The buffer pool for log entries. */
+  readonly entryBuffers: BufferPool;
+  /** The rules may change in place. A new limit takes effect with `followLimit`. */
+  readonly rules: MemoryRules;
+  /** Read-only for other classes, like the next two. */
+  isLimited: boolean;
+  /** The limit in force, which exceeds the target during a descent. */
+  limitBytes: number;
+  /** How often the limit has been lowered. Each time voids all grants. */
+  lowerings = 0;
+  private targetBytes: number;
+  /** `rules.ceilingBytes` at the last `followLimit`. Once there is one, the data that was loaded may exceed the target. */
+  private ceilingBytes: number | undefined;
+  readonly deadBytes = new DeadByteBudget();
+  readonly resync: ResyncSpace = new ResyncSpace({
+    needs: () => (this.mayEvict ? this.users.flatMap(({ resyncNeed }) => resyncNeed ?? []) : []),
+    deficitFor: (bytes) => this.resyncDeficitFor(bytes),
+    memory: this,
+  });
+  private shape: NodeShape;
+  /** Derived from the memory limit and the node's shard positions. */
+  private share: Share;
+  private users: readonly MemoryUser[] = [];
+  private buffers = 0;
+  /** The pool memory of the segments that are only cached. */
+  private cached = 0;
+  /** The memory that was requested and could not be granted. Reclamation continues until that much is free. */
+  private wanted = 0;
+  private canGain = true;
+  private isUnheard = false;
+  /**
+   * With `lru`, the last-use time of what this node is currently evicting, on the pool's clock. 0 means that it evicts
+   * nothing by LRU.
+   */
+  evictedAt = 0;
+
+  constructor(pool: SlabPool, rules: MemoryRules, shape: NodeShape, entryBuffers = withoutRecycling()) {
+    this.pool = pool;
+    this.entryBuffers = entryBuffers;
+    this.rules = rules;
+    this.isLimited = rules.maxBytes !== Infinity;
+    this.shape = shape;
+    this.limitBytes = this.targetBytes = rules.maxBytes;
+    this.share = shareOf(rules.maxBytes, shape);
+  }
+
+  /** Sets the shard positions that the node holds. */
+  onPlaces(shardCounts: ShardCounts): void {
+    const { data, parity } = this.shape.shardCounts ?? {};
+    if (shardCounts.data === data && shardCounts.parity === parity) return;
+    this.shape = { ...this.shape, shardCounts };
+    this.setLimit(this.limitBytes);
+  }
+
+  /**
+   * Whether the memory limit is too low for the node's existing data, or for its shard positions, which were planned
+   * for a higher limit.
+   */
+  get exceedsCap(): boolean {
+    return this.isLimited && Math.max(this.heldBytes, this.share.wantedCapBytes) > this.rules.maxBytes;
+  }
+
+  /** The memory limit that the existing data and shard positions need. */
+  get neededCapBytes(): number {
+    return Math.max(this.heldBytes + this.reserveBytes, this.share.wantedCapBytes);
+  }
+
+  /** Called after `rules.maxBytes` has been raised. */
+  onCapRaised(): void {
+    this.targetBytes = this.rules.maxBytes;
+    this.setLimit(this.targetBytes);
+  }
+
+  /** Adopts a changed `rules.maxBytes`. Returns how it changed; after a lowering, primaries must ask for new grants. */
+  followLimit(): 'lowered' | 'raised' | undefined {
+    const { maxBytes: givenBytes, ceilingBytes } = this.rules;
+    // Under a target that the reserve fills, the node would evict everything and admit no write.
+    const maxBytes = ceilingBytes === undefined ? givenBytes : sufficientLimitBytes(givenBytes, this.shape);
+    if (maxBytes === this.targetBytes && ceilingBytes === this.ceilingBytes) return undefined;
+    const isLowered = maxBytes < this.targetBytes;
+    if (isLowered) this.lowerings++;
+    this.ceilingBytes = ceilingBytes;
+    this.targetBytes = maxBytes;
+    this.isLimited = maxBytes !== Infinity;
+    for (const { sums } of this.users) sums.forget();
+    // The new grants must not use up the slack, which overwrites and consumers need.
+    this.limitTo(partitionsHeld(this.shape) * usualGrantBytes(maxBytes, this.shape));
+    this.onEase();
+    return isLowered ? 'lowered' : 'raised';
+  }
+
+  /** Continues a descent. Half of the memory that has been freed comes off the limit, and writes may use the rest. */
+  descend(): void {
+    if (!this.isDescending) return;
+    const surplus = this.spareBytes - Math.max(this.slackBytes, this.wanted);
+    if (!this.isShort) this.setLimit(this.targetBytes);
+    else if (surplus > 0) this.setLimit(this.limitBytes - Math.floor(surplus / 2));
+  }
+
+  /** Raises the limit in force for a segment of a resync, as far as `rules.ceilingBytes` allows. */
+  maybeStretch(bytes: number): void {
+    const { ceilingBytes } = this.rules;
+    if (ceilingBytes === undefined || this.hasSpace(bytes)) return;
+    if (this.usedBytes + bytes + this.reserveBytes <= ceilingBytes) this.limitTo(bytes);
+  }
+
+  private get mayEvict(): boolean {
+    return this.isLimited && this.rules.policy !== 'noeviction';
+  }
+
+  /** A resync may use half of the slack, so that nothing is evicted for a node that was merely full when it left. */
+  private resyncDeficitFor(bytes: number): number {
+    const stretchBytes = Math.max(0, (this.rules.ceilingBytes ?? 0) - this.limitBytes);
+    // Transient memory is freed afterwards, but the last segment must fit beside it.
+    const marginBytes = Math.max(this.slackBytes / 2 - this.transientBytes, this.unitBytes);
+    return Math.max(0, bytes + marginBytes - this.spareBytes - stretchBytes);
+  }
+
+  private get isDescending(): boolean {
+    return this.limitBytes > this.targetBytes;
+  }
+
+  /** Sets the limit to the target, or as far above it as the usage and `extraBytes` need. */
+  private limitTo(extraBytes: number): void {
+    this.setLimit(this.targetBytes);
+    if (!this.hasSpareMemory(extraBytes)) this.pool.releaseHoles();
+    const usedBytes = this.usedBytes + extraBytes;
+    // The reserve and the slack grow with the limit.
+    while (this.limitBytes < usedBytes + this.reserveBytes + this.slackBytes)
+      this.setLimit(usedBytes + this.reserveBytes + this.slackBytes);
+  }
+
+  private setLimit(bytes: number): void {
+    this.limitBytes = bytes;
+    this.share = shareOf(bytes, this.shape, this.targetBytes);
+  }
+
+  /** The memory that is never granted and never used by writes. 0 without a memory limit. */
+  get reserveBytes(): number {
+    return this.share.reserveBytes;
+  }
+
+  /** The size of the segments that partitions use under this memory limit. */
+  get unitBytes(): number {
+    return this.share.unitBytes;
+  }
+
+  /** The free bytes above which values may grow. 0 without a memory limit. */
+  get slackBytes(): number {
+    return this.share.slackBytes;
+  }
+
+  /**
+   * Returns the node's capacity in shard positions. With an eviction policy, existing positions can shrink to make
+   * space for more; otherwise new ones must fit in free memory.
+   * @param filled The number of fully synced positions. A further one needs about as much memory as one of these.
+   */
+  mostPlaces(filled: number): number {
+    const { mostPlaces: max } = this.share;
+    if (!this.isLimited || this.rules.policy !== 'noeviction' || filled === 0) return max;
+    return Math.min(max, filled + Math.floor((this.freeBytes * filled) / Math.max(1, this.heldBytes)));
+  }
+
+  join(user: MemoryUser): void {
+    this.users = [...this.users, user];
+  }
+
+  /** Unregisters a user that holds no memory and never will again. */
+  leave(user: MemoryUser): void {
+    this.users = this.users.filter((other) => other !== user);
+  }
+
+  /** Whether the cached sums are accurate, for invariant checks. It costs as much as recounting everything. */
+  get isCountedRight(): boolean {
+    return this.users.every((user) => user.sums.isTrue);
+  }
+
+  /** Records the allocation (positive) or release (negative) of a transfer or rebuild buffer. */
+  addBuffer(bytes: number): void {
+    this.buffers += bytes;
+  }
+
+  /** Records that pool memory has become (positive) or ceased to be (negative) that of a cached segment. */
+  addCached(bytes: number): void {
+    this.cached += bytes;
+  }
+
+  /** Returns whether cached segments of this kind may take another `bytes`, or keep what they have. */
+  hasCacheSpace(kind: keyof typeof FREE_SLACK_SHARES, bytes = 0): boolean {
+    if (this.isDescending && kind !== 'awaited') return false;
+    return this.spareBytes - bytes >= Math.max(this.slackBytes * FREE_SLACK_SHARES[kind], this.wanted);
+  }
+
+  /** The memory of all parity shards. */
+  get parityBytes(): number {
+    return this.users.reduce((bytes, user) => bytes + user.parityBytes, 0);
+  }
+
+  /** The part of that memory which other nodes can free by cleaning. It visits every segment. */
+  get cleanableParityBytes(): number {
+    return this.users.reduce((bytes, user) => bytes + (user.cleanableParityBytes ?? 0), 0);
+  }
+
+  get bufferBytes(): number {
+    return this.buffers;
+  }
+
+  /** All held memory, excluding what the pool keeps idle for reuse. It is at most the memory limit. */
+  get heldBytes(): number {
+    return this.pool.regionBytes + this.besideBytes;
+  }
+
+  /** The memory still available to writes across all partitions, clamped at 0. Infinity without a memory limit. */
+  get freeBytes(): number {
+    return Math.max(0, this.spareBytes);
+  }
+
+  /** The maximum log bytes that a primary retains for a lagging learner. */
+  get learnerLogBytes(): number {
+    return Math.min(LIMITS.maxLearnerLogBytes, this.rules.maxBytes * LEARNER_LOG_SHARE);
+  }
+
+  /** The largest cost that can ever be admitted for a single write. */
+  get largestWriteBytes(): number {
+    return this.limitBytes - this.reserveBytes - this.slackBytes;
+  }
+
+  /**
+   * How much consumers may grow one partition after other writes are refused. All partitions together take half of the
+   * slack, so that acknowledgements, pops and cleaning keep the other half.
+   */
+  get consumerReserveBytes(): number {
+    return this.slackBytes / (2 * Math.max(1, partitionsHeld(this.shape)));
+  }
+
+  get pressure(): Pressure {
+    if (this.isLimited === false || !this.isShort) return 'none';
+    // Writes would otherwise stall for the whole descent.
+    if (this.isDescending && this.canGain && this.rules.policy !== 'noeviction' && this.hasSpareMemory(0))
+      return 'none';
+    return this.canGain ? 'relieving' : 'full';
+  }
+
+  /**
+   * Returns the memory pressure to report to the primary of a partition whose parity this node holds. With an eviction
+   * policy, a node that has nothing to evict itself reports `full` to the primaries that can free the most memory on it
+   * (primary-memory.ts). These are the primaries of the group with the largest parity that have data in its highest
+   * shard. The others are told to wait for that, but only as long as it helps.
+   *
+   * With `lru`, it also reports `full` to primaries whose values are colder than those that it evicts itself. Otherwise
+   * the parity of unread data would displace data that is read on this node.
+   * @param coldestAt When the partition's coldest segment was last used.
+   * @param ofGroup The local parity memory of the partition's group.
+   * @param isInHighest Whether the partition has data in the highest of those shards.
+   */
+  pressureFor(ofGroup: number, isInHighest: boolean, coldestAt = Infinity): Pressure {
+    const { pressure } = this;
+    if (pressure === 'relieving' && this.rules.policy === 'lru' && this.isMuchColder(coldestAt)) return 'full';
+    if (pressure !== 'full' || this.rules.policy === 'noeviction' || this.isUnheard) return pressure;
+    const max = Math.max(...this.users.map(({ parityBytes }) => parityBytes));
+    return ofGroup >= max * RECLAIM_SHARE && isInHighest ? 'full' : 'relieving';
+  }
+
+  private isMuchColder(usedAt: number): boolean {
+    const { openings } = this.pool;
+    return (openings - usedAt) * WARMER_SHARE > openings - this.evictedAt + partitionsHeld(this.shape);
+  }
+
+  /** Whether memory must be reclaimed. */
+  get isShort(): boolean {
+    return this.isLimited && this.missingBytes > 0;
+  }
+
+  /** Records that `bytes` were requested and are not available. */
+  want(bytes: number): void {
+    this.wanted = Math.max(this.wanted, Math.min(bytes, this.largestWriteBytes));
+  }
+
+  /** The bytes that must be freed. */
+  get missingBytes(): number {
+    const { spareBytes, slackBytes: slack, wanted } = this;
+    const lackingSlack = slack - spareBytes - (spareBytes < slack ? this.transientBytes : 0);
+    const missing = wanted > 0 ? Math.max(lackingSlack, wanted - spareBytes) : lackingSlack;
+    if (!this.isDescending) return Math.max(0, missing);
+    const toTarget = missing + this.limitBytes - this.targetBytes;
+    return Math.max(0, missing, Math.min(toTarget, DESCENT_UNITS * this.unitBytes));
+  }
+
+  /** Returns whether there will be enough memory once `comingBytes` are freed. */
+  isEnough(comingBytes: number): boolean {
+    return comingBytes >= this.missingBytes;
+  }
+
+  /** Resets the reclamation state when no memory needs to be freed. */
+  onEase(): void {
+    this.canGain = true;
+    this.isUnheard = false;
+    this.wanted = 0;
+  }
+
+  /**
+   * Records that this node cannot free memory itself.
+   * @param isHeard Whether the nodes that it asked for help are freeing memory.
+   */
+  onCalled(isHeard: boolean): void {
+    this.isUnheard = !isHeard;
+  }
+
+  /** Records whether a reclamation step found anything to do. */
+  onReclaim(hasGained: boolean): void {
+    this.canGain = hasGained;
+    if (!hasGained) this.wanted = 0;
+  }
+
+  /** Returns whether this many bytes fit without using the slack. */
+  hasSpareMemory(bytes: number): boolean {
+    return this.spareBytes - bytes >= this.slackBytes;
+  }
+
+  /**
+   * Returns whether this many bytes, for a transferred segment or a rebuild's buffers, fit in addition to all promised
+   * memory.
+   */
+  hasSpace(bytes: number): boolean {
+    return this.spareBytes >= bytes;
+  }
+
+  /**
+   * Returns how much may be granted to a partition, given what is already promised to all. The caller then reports the
+   * grant in `promisedBytes`.
+   * @param askedBytes The memory that its primary needs in one piece, if that exceeds the usual grant.
+   */
+  grantableBytes(askedBytes: number, promisedToIt: number): number {
+    if (!this.isLimited) return Number.MAX_SAFE_INTEGER;
+    if (askedBytes > this.freeBytes + promisedToIt) this.want(askedBytes);
+    const target = Math.max(this.share.usualGrantBytes, askedBytes);
+    return Math.floor(Math.min(target, promisedToIt + this.freeBytes));
+  }
+
+  private get transientBytes(): number {
+    let bytes = this.cached + this.buffers;
+    for (const { sums } of this.users) bytes += (sums.kept ?? sums.now).transientBytes ?? 0;
+    return bytes;
+  }
+
+  private get besideBytes(): number {
+    let bytes = this.buffers;
+    for (const { sums } of this.users) bytes += (sums.kept ?? sums.now).heldBytes;
+    return bytes;
+  }
+
+  private get spareBytes(): number {
+    if (!this.isLimited) return Infinity;
+    return this.limitBytes - this.reserveBytes - this.usedBytes;
+  }
+
+  /** The memory that is held or promised. */
+  private get usedBytes(): number {
+    let bytes = this.pool.regionBytes + this.buffers;
+    for (const { sums } of this.users) {
+      const { heldBytes, promisedBytes } = sums.kept ?? sums.now;
+      bytes += heldBytes + promisedBytes;
+    }
+    return bytes;
+  }
+}

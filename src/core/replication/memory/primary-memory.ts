@@ -1,0 +1,298 @@
+/**
+ * Tracks memory for a partition's primary. It computes the allowance for a change, which is the minimum of this node's
+ * free memory and the other members' grants. It also tracks the highest memory pressure among the members, and whether
+ * cleaning may proceed (store/reclaim/memory-cap.ts).
+ *
+ * Writes stay within the allowance. Operations that free memory (deletes, moves, releases) may use the reserves of all
+ * members, so they proceed in small steps while memory is scarce: one target segment for moves, and one release in
+ * progress.
+ *
+ * A member may be full of parity and not be primary of anything that it could evict. With an eviction policy, the
+ * primary then frees memory in its own partition even though its own node has enough (actors/ecc/local-groups.ts). As
+ * long as that gains anything, the member counts as relieving.
+ */
+import type { EvictionPolicy } from '../../store/reclaim/eviction-policy.js';
+import type { SharedMemory } from '../../store/reclaim/memory-cap.js';
+import type { PartitionStore } from '../../store/segments/partition-store.js';
+import { segmentCharge } from '../../store/segments/segment.js';
+import type { ParityFolds } from '../parity-shards.js';
+import type { PartitionState } from '../partition-state.js';
+import type { PeerProgress } from '../peers.js';
+import type { EntryRecorder } from '../recorded-store.js';
+import { type NodeMemory, type Pressure, PRESSURES } from './node-memory.js';
+
+/** The minimum interval between memory requests to a member. */
+const ASK_AGAIN_MS = 5;
+/** How much later than this node a member usually learns of new memory rules, at most. */
+const RULES_LAG_MS = 200;
+/** Cleaning starts no step while this fraction of a unit has not been applied on all members. */
+const PACE_SHARE = 0.5;
+/** An allowance of this many units counts as plentiful. */
+const PLENTY_UNITS = 4;
+/** With more than this fraction of the memory limit in use, dead records are cleaned immediately. */
+const AMPLE_SHARE = 0.5;
+
+export interface PrimaryMemoryDeps {
+  readonly memory: NodeMemory;
+  readonly state: PartitionState;
+  readonly releases: ReleaseQueue;
+  /** Returns all members except the primary, plus the counted learners. */
+  readonly peers: () => Iterable<PeerProgress>;
+  /** Returns the other learners that lack memory (resync-space.ts). They cause evictions, but delay no write. */
+  readonly pausedLearners: () => readonly PeerProgress[];
+  /** Returns the index that every member, including this one, has applied. */
+  readonly appliedEverywhere: () => number;
+  /** Returns the recorder, which holds the changes that are not yet in a log entry. */
+  readonly recorder: () => Pick<EntryRecorder, 'openBytes' | 'costBytes'> | undefined;
+  /** Set on an acting primary, which has the parity of the segments instead of their bytes. */
+  readonly folds: ParityFolds | undefined;
+  /** Returns whether this node is also primary of that other position of the group. */
+  readonly leads: (position: number) => boolean;
+}
+
+export class PrimaryMemory implements SharedMemory {
+  private readonly deps: PrimaryMemoryDeps;
+  private denied = 0;
+  /** Whether the last attempt to free memory for full members was of any use. */
+  private canHelp = true;
+  /** Reports from before this time may go by earlier memory rules, and are no reason to refuse a write. */
+  private rulesKnownAtMs = -Infinity;
+
+  constructor(deps: PrimaryMemoryDeps) {
+    this.deps = deps;
+  }
+
+  /** The maximum cost of a change now. Infinity if no member has a memory limit. */
+  get allowanceBytes(): number {
+    const { memory, state, peers, recorder } = this.deps;
+    let bytes = memory.freeBytes;
+    const { log } = state;
+    const openCostBytes = recorder()?.costBytes ?? 0;
+    for (const peer of peers()) bytes = Math.min(bytes, peer.grantedBytes(log) - openCostBytes);
+    return bytes;
+  }
+
+  /** The highest memory pressure among the members. */
+  get pressure(): Pressure {
+    const { memory, peers } = this.deps;
+    let worst = PRESSURES.indexOf(memory.pressure);
+    for (const { pressure } of peers()) {
+      const isHelped = pressure === 'full' && memory.rules.policy !== 'noeviction' && this.canHelp;
+      worst = Math.max(worst, PRESSURES.indexOf(isHelped ? 'relieving' : pressure));
+    }
+    return PRESSURES[worst] ?? 'none';
+  }
+
+  /** This node's consumer reserve, which stands in for that of all members. */
+  get consumerReserveBytes(): number {
+    return this.deps.memory.consumerReserveBytes;
+  }
+
+  /** Returns whether values may grow through a change of this cost. */
+  hasSpaceFor(bytes: number): boolean {
+    return bytes <= this.allowanceBytes && this.pressure === 'none';
+  }
+
+  /** Whether another member is short of memory. */
+  get isMemberShort(): boolean {
+    for (const { pressure } of this.deps.peers()) if (pressure !== 'none') return true;
+    return false;
+  }
+
+  /** Whether a member cannot free memory itself, so that this primary must. */
+  get isAskedToReclaim(): boolean {
+    return this.mayHelp(({ pressure }) => pressure === 'full');
+  }
+
+  /** Whether a member is short of memory, so that its next report may ask for help. */
+  get mayBeAskedToReclaim(): boolean {
+    return this.mayHelp(({ pressure }) => pressure !== 'none');
+  }
+
+  private mayHelp(hasNeed: (peer: PeerProgress) => boolean): boolean {
+    const { memory, peers, pausedLearners } = this.deps;
+    if (memory.rules.policy === 'noeviction') return false;
+    for (const peer of peers()) if (hasNeed(peer)) return true;
+    return pausedLearners().some(hasNeed);
+  }
+
+  /** Records whether this partition was able to free memory for members that are full. */
+  onHelped(hasGained: boolean): void {
+    this.canHelp = hasGained;
+  }
+
+  /** Whether the limit is or was set at run time, so that a member's latest grant replaces a larger one. */
+  get mayGrantsShrink(): boolean {
+    const { lowerings, rules } = this.deps.memory;
+    return lowerings > 0 || rules.ceilingBytes !== undefined;
+  }
+
+  onRulesChanged(isLowered: boolean, nowMs: number): void {
+    this.rulesKnownAtMs = nowMs + RULES_LAG_MS;
+    this.canHelp = true;
+    if (isLowered) for (const peer of this.deps.peers()) peer.voidGrant();
+  }
+
+  /** Returns whether every member has been heard from since `sinceMs`. */
+  isKnownSince(sinceMs: number): boolean {
+    for (const peer of this.deps.peers()) if (peer.heardAtMs < Math.max(sinceMs, this.rulesKnownAtMs)) return false;
+    return true;
+  }
+
+  /**
+   * Like `isKnownSince`, but also for the learners that wait for evictions. Commits do not wait for those, so their
+   * reports count only while they keep up with the log.
+   */
+  areNeedsKnownSince(sinceMs: number): boolean {
+    const { state, memory, pausedLearners } = this.deps;
+    const isCurrent = ({ heardAtMs, held }: PeerProgress): boolean =>
+      heardAtMs >= sinceMs && state.log.bytesBetween(held, state.log.lastIndex) < memory.unitBytes * PACE_SHARE;
+    return this.isKnownSince(sinceMs) && pausedLearners().every(isCurrent);
+  }
+
+  /**
+   * Asks all members for `bytes` and for their memory state, because a change of that cost is waiting. Members with
+   * enough memory are asked too, since a refusal requires a fresh report from every member. Returns whether any member
+   * was asked.
+   */
+  ask(bytes: number, nowMs: number): boolean {
+    const { memory, peers, pausedLearners } = this.deps;
+    if (memory.freeBytes < bytes) memory.want(bytes);
+    let hasAsked = false;
+    for (const peer of [...peers(), ...pausedLearners()]) {
+      if (nowMs - peer.askedAtMs < ASK_AGAIN_MS) continue;
+      peer.askedAtMs = nowMs;
+      peer.askedBytes = Math.max(peer.askedBytes, bytes);
+      peer.owesAppend = true;
+      hasAsked = true;
+    }
+    return hasAsked;
+  }
+
+  /** Whether work is in progress that will free memory, or that must at least finish before more is started. */
+  get isReleasing(): boolean {
+    const { releases, memory } = this.deps;
+    // The bytes of each release stay in every member's log until it is applied.
+    if (memory.isLimited && this.hasPlenty) return releases.bytes >= (memory.unitBytes * PLENTY_UNITS) / 2;
+    return !releases.isEmpty || (!this.hasPlenty && this.unappliedBytes >= memory.unitBytes * PACE_SHARE);
+  }
+
+  /** The bytes of the segments that this node frees once all members have applied their release. */
+  get releasingBytes(): number {
+    return this.deps.releases.bytes;
+  }
+
+  /** Whether so much memory-freeing work is in flight that no more should be added. */
+  get isBehind(): boolean {
+    const { memory } = this.deps;
+    return memory.isLimited && this.allowanceBytes <= 0 && this.unappliedBytes >= memory.unitBytes;
+  }
+
+  /** The memory last denied to moves, which may be requested from the members, or 0. */
+  get deniedBytes(): number {
+    return this.denied;
+  }
+
+  /** Reports that the partition is being written to, and returns its share of the node's allowance of dead bytes. */
+  claimDeadBytes(nowMs: number): number {
+    const { deadBytes, rules } = this.deps.memory;
+    return deadBytes.claim(this, nowMs, rules.maxBytes);
+  }
+
+  // ------------------------------------------------------------------ SharedMemory
+
+  get policy(): EvictionPolicy {
+    return this.deps.memory.rules.policy;
+  }
+
+  get isTight(): boolean {
+    return this.pressure !== 'none';
+  }
+
+  get isAmple(): boolean {
+    const { memory } = this.deps;
+    return this.hasPlenty && (!memory.isLimited || memory.heldBytes <= memory.rules.maxBytes * AMPLE_SHARE);
+  }
+
+  get mayClean(): boolean {
+    return this.hasPlenty || this.unappliedBytes < this.deps.memory.unitBytes * PACE_SHARE;
+  }
+
+  mayOpenForMoves(sizeBytes: number): boolean {
+    const { memory, releases } = this.deps;
+    const charge = segmentCharge(sizeBytes);
+    this.denied = 0;
+    if (this.allowanceBytes >= charge + PLENTY_UNITS * memory.unitBytes) return true;
+    if (!releases.isEmpty) return false;
+    if (sizeBytes <= memory.unitBytes || this.allowanceBytes >= charge) return true;
+    this.denied = charge;
+    return false;
+  }
+
+  /**
+   * Returns whether releasing the segment frees memory on this node. A data holder has the bytes themselves. An acting
+   * primary has only a contribution to a shard, which stays while it contains another primary's segment. Any segment
+   * counts while a learner waits for evictions.
+   */
+  frees(number: number): boolean {
+    const { folds, leads, pausedLearners } = this.deps;
+    if (folds === undefined || folds.holdsOnly(number, leads)) return true;
+    return pausedLearners().some(({ pressure }) => pressure === 'full');
+  }
+
+  isShared(number: number): boolean {
+    return this.deps.folds?.hasShard(number) === true;
+  }
+
+  private get hasPlenty(): boolean {
+    const { memory } = this.deps;
+    return !memory.isLimited || this.allowanceBytes >= PLENTY_UNITS * memory.unitBytes;
+  }
+
+  private get unappliedBytes(): number {
+    const { state, appliedEverywhere, recorder } = this.deps;
+    return state.log.bytesBetween(appliedEverywhere(), state.log.lastIndex) + (recorder()?.openBytes ?? 0);
+  }
+}
+
+/**
+ * The segments that a primary has released in its log, kept until every member has applied the release
+ * (docs/internals/replication.md, I9).
+ */
+export class ReleaseQueue {
+  private readonly store: PartitionStore;
+  /** The pending releases in index order. */
+  private waiting: { readonly number: number; readonly index: number; readonly bytes: number }[] = [];
+  private waitingBytes = 0;
+
+  constructor(store: PartitionStore) {
+    this.store = store;
+  }
+
+  get isEmpty(): boolean {
+    return this.waiting.length === 0;
+  }
+
+  /** The memory of the queued segments. */
+  get bytes(): number {
+    return this.waitingBytes;
+  }
+
+  /** The entry at `index` released these segments. */
+  add(index: number, numbers: readonly number[]): void {
+    for (const number of numbers) {
+      const bytes = this.store.table.get(number).heldBytes;
+      this.waiting.push({ number, index, bytes });
+      this.waitingBytes += bytes;
+    }
+  }
+
+  /** Frees the segments released up to `index`, which every member has applied. Their numbers may then be reused. */
+  free(index: number): void {
+    while (this.waiting[0] !== undefined && this.waiting[0].index <= index) {
+      const [{ number, bytes } = { number: 0, bytes: 0 }] = this.waiting.splice(0, 1);
+      this.waitingBytes -= bytes;
+      this.store.finishRelease(number);
+    }
+  }
+}

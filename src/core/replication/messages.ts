@@ -1,0 +1,325 @@
+/**
+ * Defines the partition messages that nodes exchange over the data links. A link verifies its sender (node id and
+ * incarnation), so messages do not name it. The bytes of a received message are borrowed for the call, unless `isKept`
+ * says that the receiver may keep them.
+ */
+import { assertNever } from '../../base/assert.js';
+import type { NodeId } from '../../base/ids.js';
+import type { PartitionName } from '../cluster/map/cluster-map.js';
+import type { HeadlessFragment } from '../store/segments/fragments.js';
+import type { SegmentFacts, SegmentImage } from '../store/segments/segment-table.js';
+import type { Pressure } from './memory/node-memory.js';
+
+/**
+ * One entry of a partition's log: the changes made by one request, including the cleaning and expiry that it triggered.
+ */
+export interface LogEntry {
+  /** The index, counted from 1 without gaps. */
+  readonly index: number;
+  /** The epoch in which the entry was first appended. It is kept when the entry is resent in a later epoch. */
+  readonly epoch: number;
+  /** The header and location commands, in the format of entry-codec.ts. */
+  readonly bytes: Uint8Array;
+}
+
+/**
+ * Replicates entries from a primary to a replica or learner. An empty Append opens an epoch, announces the commit
+ * index, or requests an acknowledgement.
+ */
+export interface Append extends PartitionName {
+  readonly type: 'append';
+  /** The epoch of the message, not of its entries. Accepting the message promises this epoch. */
+  readonly epoch: number;
+  /** The join index of the learner's stream, or 0 for a replica. */
+  readonly joinIndex: number;
+  readonly prevIndex: number;
+  /** The epoch of the entry at prevIndex, or 0 for index 0. */
+  readonly prevEpoch: number;
+  readonly commitIndex: number;
+  /** The entries at prevIndex + 1, prevIndex + 2, and so on. */
+  readonly entries: readonly LogEntry[];
+  /** The memory needed by a write that exceeds the current grants. It is usually 0. */
+  readonly askedBytes: number;
+  /** The durable index (see PartitionLog), sent only to a peer that has reported its flushed index. */
+  readonly durableIndex?: number | undefined;
+}
+
+export interface AppendReply extends PartitionName {
+  readonly type: 'append-reply';
+  /**
+   * The result of the Append:
+   * - `matched`: it was accepted, and `index` is its prevIndex plus its number of entries (I5);
+   * - `gap`: the receiver lacks its prevIndex, and `index` is the applied index;
+   * - `not-yet`: its epoch is newer than the receiver's map;
+   * - `stale`: the receiver has promised a newer epoch.
+   */
+  readonly status: 'matched' | 'gap' | 'not-yet' | 'stale';
+  /** The epoch of the Append being answered. */
+  readonly epoch: number;
+  readonly joinIndex: number;
+  readonly index: number;
+  readonly appliedIndex: number;
+  /**
+   * The memory granted to this partition: what the entries after `index` may cost the replying node (`MemoryGrant`).
+   */
+  readonly freeBytes: number;
+  /** The replying node's memory pressure. */
+  readonly pressure: Pressure;
+  /**
+   * The flushed index of a member that journals the partition, at most `index`. It is sent from cluster version 5 on.
+   */
+  readonly flushedIndex?: number | undefined;
+}
+
+/** A sealed segment that the learner will be sent or already has. */
+export interface SegmentListing {
+  readonly number: number;
+  readonly checksum: number;
+}
+
+/** I12: the start of a learner's stream, cut at `index`. Appends from index + 1 follow on the same link. */
+export interface TransferBegin extends PartitionName {
+  readonly type: 'transfer-begin';
+  readonly epoch: number;
+  readonly joinIndex: number;
+  readonly index: number;
+  /** The epoch of the entry at `index`. */
+  readonly indexEpoch: number;
+  /** The header of the entry at `index` (entry-codec.ts). */
+  readonly header: Uint8Array;
+  /** The total number of segments ever opened. */
+  readonly opened: number;
+  readonly sealed: readonly SegmentListing[];
+  readonly open: readonly SegmentImage[];
+  readonly headless: readonly HeadlessFragment[];
+}
+
+/**
+ * Sent by a learner once it knows which of its earlier data it can reuse. It names the listed segments whose bytes need
+ * not be sent. No segment is sent to the learner before this message.
+ */
+export interface TransferKept extends PartitionName {
+  readonly type: 'transfer-kept';
+  readonly joinIndex: number;
+  /** `folded` means that the segments are in a parity shard, from which no key can be read. */
+  readonly form: 'raw' | 'folded';
+  /** The segment numbers, in ascending order. */
+  readonly numbers: readonly number[];
+}
+
+/** Replaces a TransferSegment if the learner already has the bytes. It carries the segment's metadata as of `index`. */
+export interface TransferFacts extends PartitionName {
+  readonly type: 'transfer-facts';
+  readonly joinIndex: number;
+  readonly index: number;
+  readonly facts: SegmentFacts;
+  /** The length of the segment in bytes. */
+  readonly length: number;
+  /**
+   * For a learner that has the segment folded, the tag and location of each live record, in sequence. Otherwise empty.
+   */
+  readonly records: Int32Array;
+  /** The segment's line sums, for the same learners. They are sent from cluster version 10 on. */
+  readonly lineSums?: Uint16Array | undefined;
+}
+
+/**
+ * One sealed segment with its live records as of `index`. The learner applies its log up to that index before it
+ * installs the segment.
+ */
+export interface TransferSegment extends PartitionName {
+  readonly type: 'transfer-segment';
+  readonly joinIndex: number;
+  readonly index: number;
+  readonly image: SegmentImage;
+}
+
+/** A learner's acknowledgement that a segment is installed (and folded, at a parity position). */
+export interface TransferTaken extends PartitionName {
+  readonly type: 'transfer-taken';
+  readonly joinIndex: number;
+  /**
+   * The segment number. 0 marks the reply to a TransferVerify, and means that everything sent before it is installed.
+   */
+  readonly number: number;
+  /** The index of the TransferVerify being answered, or 0 when acknowledging a segment. */
+  readonly index: number;
+  /**
+   * In the reply to a TransferVerify, the digest of all installed sealed segments (digestOfListings). 0 when
+   * acknowledging a segment.
+   */
+  readonly digest: number;
+}
+
+/**
+ * Asks which sealed segments the learner holds as of `index`. It applies its log up to that index before it replies.
+ */
+export interface TransferVerify extends PartitionName {
+  readonly type: 'transfer-verify';
+  readonly joinIndex: number;
+  readonly index: number;
+}
+
+/**
+ * A segment whose release was in flight when a parity holder was removed. It precedes the TransferBegin, from cluster
+ * version 10 on, so that the learner can unfold it and keep the rest of its shard (I64 d).
+ */
+export interface TransferReleased extends PartitionName, SegmentListing {
+  readonly type: 'transfer-released';
+  readonly bytes: Uint8Array;
+}
+
+/** Asks a holder for all its shards of one stripe, for a degraded read. */
+export interface ShardRequest {
+  readonly type: 'shard-request';
+  readonly group: number;
+  /** An id that is unique on the requesting node. */
+  readonly requestId: number;
+  /** The stripe number, which is also the number of each segment in it. */
+  readonly stripe: number;
+}
+
+export interface DataShard {
+  readonly position: number;
+  readonly checksum: number;
+  /** The bytes up to the segment's length. The rest of the stripe's shard size is implicitly zero. */
+  readonly bytes: Uint8Array;
+}
+
+export interface Contribution {
+  readonly position: number;
+  readonly checksum: number;
+}
+
+export interface ShardReply {
+  readonly type: 'shard-reply';
+  readonly group: number;
+  readonly requestId: number;
+  /** The epoch in the holder's map. */
+  readonly epoch: number;
+  /** The sealed segments that the holder has raw. */
+  readonly data: readonly DataShard[];
+  /**
+   * The current parity shard with exactly the segments folded into it, or null if there is none. `index` counts from 0.
+   */
+  readonly parity: {
+    readonly index: number;
+    readonly contributions: readonly Contribution[];
+    readonly bytes: Uint8Array;
+  } | null;
+}
+
+/** The XOR of the same columns of some packets of a shard (recovery/range-code.ts). The unit is the 32-bit word. */
+export interface ShardRange {
+  readonly stripe: number;
+  /** The checksum of the segment, or `ParityContent.checksum`. A holder with another shard refuses the range. */
+  readonly checksum: number;
+  /** The set of packets. */
+  readonly mask: number;
+  readonly column: number;
+  readonly words: number;
+}
+
+/** Asks the holder of a shard position for the terms of range reads (I58). */
+export interface RangeRequest {
+  readonly type: 'range-request';
+  readonly group: number;
+  readonly requestId: number;
+  readonly position: number;
+  readonly ranges: readonly ShardRange[];
+}
+
+export interface RangeReply {
+  readonly type: 'range-reply';
+  readonly group: number;
+  readonly requestId: number;
+  /** For each range: 1, its margins and its words, or as many zeros if it is refused. */
+  readonly terms: Int32Array;
+}
+
+/** The messages that concern a group's shards instead of one partition. */
+export type RecoveryMessage = ShardRequest | ShardReply | ShardSuspect | RangeRequest | RangeReply;
+
+/**
+ * Tells a node that its shards of this stripe were part of a wrong result, so one of them may be damaged. The node then
+ * checks them itself.
+ */
+export interface ShardSuspect {
+  readonly type: 'shard-suspect';
+  readonly group: number;
+  readonly stripe: number;
+}
+
+/**
+ * Messages whose bytes are borrowed at both ends. The sending side copies them before anything else runs, and the
+ * receiver consumes what it needs before it returns. They make up most of the traffic during a resync.
+ */
+export type BulkMessage = TransferSegment | ShardReply;
+
+export type DataMessage =
+  | Append
+  | AppendReply
+  | TransferBegin
+  | TransferKept
+  | TransferSegment
+  | TransferFacts
+  | TransferTaken
+  | TransferVerify
+  | TransferReleased
+  | RecoveryMessage;
+
+export function isBulk(message: DataMessage): message is BulkMessage {
+  return message.type === 'transfer-segment' || message.type === 'shard-reply';
+}
+
+/** Whether the handler of the message may keep views of its bytes. A receiver copies the entries of an Append into its log. */
+export function isKept(message: DataMessage): boolean {
+  switch (message.type) {
+    case 'transfer-begin':
+    case 'transfer-facts':
+      return true;
+    case 'append':
+    case 'append-reply':
+    case 'transfer-kept':
+    case 'transfer-segment':
+    case 'transfer-taken':
+    case 'transfer-verify':
+    case 'transfer-released':
+    case 'shard-request':
+    case 'shard-reply':
+    case 'shard-suspect':
+    case 'range-request':
+    case 'range-reply':
+      return false;
+    default:
+      return assertNever(message, 'data message');
+  }
+}
+
+/**
+ * The protocol core's interface to its shell. These methods are called in mid-operation, so none may call back into the
+ * core.
+ */
+export interface GroupPort {
+  send(to: NodeId, message: DataMessage): void;
+  /** Called on the primary when the partition's entries up to `index` are committed. */
+  onCommitted(position: number, index: number): void;
+  /** A primary needs the bytes of a sealed segment that is only in parity shards, to send it to a learner. */
+  onSegmentNeeded(position: number, number: number): void;
+  /** Called when a message matched no role of this node, because its sender has a different map. */
+  onMisdirected(): void;
+  /**
+   * Called when other nodes know of committed entries that this member lacks, because it resumed from a disk that lost
+   * flushed data.
+   */
+  onLacksCommitted(): void;
+  /** Called when this node has become primary of a partition, has started serving it, or has stopped. */
+  onRolesChanged(): void;
+}
+
+/** Returns whether the message is steady-state replication traffic, which triggers no timed work. */
+export function isRoutine(message: DataMessage): boolean {
+  if (message.type === 'range-request' || message.type === 'range-reply') return true;
+  if (message.type === 'append') return message.askedBytes === 0;
+  return message.type === 'append-reply' && message.status === 'matched' && message.pressure === 'none';
+}

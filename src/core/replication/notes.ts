@@ -1,0 +1,80 @@
+/**
+ * Notes are named records that a partition replicates beside its store, such as the intents of transactions. Unlike
+ * keys they are never evicted, flushed or folded into parity, so a new primary has all of them at once. An entry's header
+ * lists the notes that it changes, and the header of an image or transfer lists all (entry-codec.ts).
+ */
+import { copyBytes } from '../../base/bytes.js';
+
+export interface Note {
+  readonly bytes: Uint8Array;
+  /** The memory that every member keeps free while the note exists. */
+  readonly reservedBytes: number;
+}
+
+/** A note's name in Latin-1, and its new state, which is undefined if it is removed. */
+export type NoteChange = readonly [name: string, note: Note | undefined];
+
+/** Marks the names of the notes of staged batches, which may be many and large. */
+export const BATCH_NOTE_SIGN = '/';
+
+export function isBatchNote(name: string): boolean {
+  return name.includes(BATCH_NOTE_SIGN);
+}
+
+/** An upper bound on the encoding of a change, beyond its name and bytes. */
+const FRAMING_BYTES = 24;
+
+export function changeBytes([name, note]: NoteChange): number {
+  return FRAMING_BYTES + name.length + (note?.bytes.length ?? 0);
+}
+
+/** Returns the memory that a member needs for the note after this change. */
+export function changeCost([, note]: NoteChange): number {
+  return note === undefined ? 0 : note.bytes.length + note.reservedBytes;
+}
+
+export class Notes {
+  /** Callers only read these four fields. */
+  readonly all = new Map<string, Note>();
+  /** The encoded size of the notes of staged batches, and that of the others. */
+  batchBytes = 0;
+  sizeBytes = 0;
+  costBytes = 0;
+  private newest: Notes | undefined;
+
+  constructor(changes: Iterable<NoteChange> = []) {
+    for (const change of changes) this.apply(change);
+  }
+
+  /** Returns the notes that a primary changes ahead of these. Both share the bytes of their pieces. */
+  fork(): Notes {
+    const newest = new Notes();
+    for (const [name, note] of this.all) {
+      newest.all.set(name, note);
+      newest.count(name, note, 1);
+    }
+    this.newest = newest;
+    return newest;
+  }
+
+  /** Ends the sharing with the result of `fork`. */
+  dropFork(): void {
+    this.newest = undefined;
+  }
+
+  /** Copies the note's bytes. */
+  apply([name, note]: NoteChange): void {
+    this.count(name, this.all.get(name), -1);
+    this.count(name, note, 1);
+    if (note === undefined) return void this.all.delete(name);
+    // A piece never changes, unlike the head of its batch.
+    const shared = isBatchNote(name) && !name.endsWith(BATCH_NOTE_SIGN) ? this.newest?.all.get(name) : undefined;
+    this.all.set(name, shared ?? { bytes: copyBytes(note.bytes), reservedBytes: note.reservedBytes });
+  }
+
+  private count(name: string, note: Note | undefined, sign: 1 | -1): void {
+    if (note === undefined) return;
+    this[isBatchNote(name) ? 'batchBytes' : 'sizeBytes'] += sign * changeBytes([name, note]);
+    this.costBytes += sign * changeCost([name, note]);
+  }
+}

@@ -1,0 +1,220 @@
+/**
+ * A node's state of one partition, independent of its role. It survives every change from replica to primary and back.
+ *
+ * Invariant: appliedIndex <= log.lastIndex, and the log holds every entry between the two. The store is the state at
+ * appliedIndex, except on a primary that has taken over: there it is the state at log.lastIndex, and appliedIndex is
+ * the commit index.
+ */
+import { assert } from '../../base/assert.js';
+import { copyBytes } from '../../base/bytes.js';
+import { type Location, segmentOf } from '../store/segments/layout.js';
+import type { PartitionStore } from '../store/segments/partition-store.js';
+import { RecordRefs } from '../store/segments/record.js';
+import type { Head } from '../store/segments/segment.js';
+import { type EntryHeader, type EntryVisitor, LOG_ENTRY_BYTES, visitEntry, VisitLists } from './codecs/entry-codec.js';
+import type { PartitionImage } from './group-image.js';
+import type { Notes } from './notes.js';
+import type { ParityFolds } from './parity-shards.js';
+import type { PartitionLog } from './partition-log.js';
+
+export interface PartitionState {
+  readonly store: PartitionStore;
+  readonly log: PartitionLog;
+  /** The index up to which all entries are committed and applied. It never decreases. */
+  appliedIndex: number;
+  /** The header of the entry at appliedIndex, from which a new primary continues. */
+  header: EntryHeader;
+  /** The notes at appliedIndex. */
+  readonly notes: Notes;
+}
+
+/** Advances appliedIndex over the entry with this header. */
+export function advance(state: PartitionState, header: EntryHeader): void {
+  if (header.notes !== undefined) for (const change of header.notes) state.notes.apply(change);
+  state.header = header;
+  state.appliedIndex++;
+}
+
+/** Returns the header for an image or transfer. */
+export function withAllNotes(header: EntryHeader, { all }: Notes): EntryHeader {
+  return { ...header, notes: all.size === 0 ? undefined : [...all] };
+}
+
+/** Returns the image of a partition whose store is the state at `appliedIndex`. */
+export function imageOfState(position: number, state: PartitionState): PartitionImage {
+  const { store, log, appliedIndex } = state;
+  const header = withAllNotes(state.header, state.notes);
+  const borrowed = log.slice(appliedIndex + 1, log.lastIndex, Infinity);
+  // The log may recycle the buffers of these entries before the image has been written.
+  const entries = borrowed.map((entry) => ({ ...entry, bytes: copyBytes(entry.bytes) }));
+  return { position, store, appliedIndex, appliedEpoch: log.epochAt(appliedIndex) ?? 0, header, entries };
+}
+
+/**
+ * Returns an applier that applies entries as a receiver does: a parity holder folds each sealed segment immediately
+ * (I8) and drops its bytes.
+ * @param folds Set for a parity holder.
+ * @param awaited The segments that a learner has not received yet. A released segment is removed from it.
+ */
+export function applierTo(store: PartitionStore, folds: ParityFolds | undefined, awaited: Set<number>): EntryApplier {
+  return new EntryApplier(store, {
+    awaited,
+    onSealed: (number) => {
+      if (folds === undefined) return;
+      // Its checksum was computed in this iteration, and matches the primary's.
+      folds.foldIntact(store, number);
+      store.dropBytes(number);
+    },
+    onSealedDamaged: (number, checksum) => folds?.owe(number, checksum),
+    onReleased: (number, content, checksum) => folds?.unfold(number, content, checksum),
+    onAwaitedReleased: (number, content, checksum) => {
+      awaited.delete(number);
+      if (folds?.has(number, checksum) === true) folds.unfold(number, content, checksum);
+    },
+    onLost: (number, checksum) => {
+      awaited.delete(number);
+      folds?.forget(number, checksum);
+    },
+  });
+}
+
+/** Applies the entries after appliedIndex, up to and including `index`. Does nothing if they are already applied. */
+export function applyThrough(state: PartitionState, index: number, applier: EntryApplier): void {
+  while (state.appliedIndex < index) advance(state, applier.apply(state.log.get(state.appliedIndex + 1).bytes));
+}
+
+/** Returns the memory needed to apply the pending entries, beyond what they already occupy in the log. */
+export function unappliedCost({ log, appliedIndex }: PartitionState): number {
+  const held = log.bytesBetween(appliedIndex, log.lastIndex) + (log.lastIndex - appliedIndex) * LOG_ENTRY_BYTES;
+  return Math.max(0, log.costAt(log.lastIndex) - log.costAt(appliedIndex) - held);
+}
+
+export interface ApplyHooks {
+  /** The numbers of the sealed segments that have not arrived yet. Empty on a replica. */
+  readonly awaited: ReadonlySet<number>;
+  /** Called when the segment has been sealed and its bytes are local. */
+  onSealed(number: number): void;
+  /** Called when the segment has been sealed, but the local bytes differed from the primary's and were dropped. */
+  onSealedDamaged(number: number, checksum: number): void;
+  /** Called when the segment has been released and its number is free. Its `bytes` are borrowed for the call. */
+  onReleased(number: number, bytes: Uint8Array, checksum: number): void;
+  /**
+   * Like `onReleased`, for an awaited segment. It will not arrive and must be removed from `awaited`. It may
+   * nevertheless be folded on this node.
+   */
+  onAwaitedReleased(number: number, bytes: Uint8Array, checksum: number): void;
+  /**
+   * Called when the segment is lost: no node has its bytes, and its number is free if it was in use here. An awaited
+   * segment will not arrive.
+   */
+  onLost(number: number, checksum: number): void;
+}
+
+/**
+ * Applies a committed entry on a replica or learner, whose store becomes byte for byte what the primary's was after
+ * that entry.
+ *
+ * A learner's store lacks the sealed segments that are still to come (`awaited`). They arrive as of a later index,
+ * without the records removed meanwhile, so the parts of commands that refer to their records are skipped. Anything
+ * else that does not fit the store is a bug here or on the primary, and fails an assertion.
+ */
+export class EntryApplier implements EntryVisitor {
+  private readonly store: PartitionStore;
+  private readonly hooks: ApplyHooks;
+  private readonly kept = new RecordRefs();
+  private readonly lists = new VisitLists();
+
+  constructor(store: PartitionStore, hooks: ApplyHooks) {
+    this.store = store;
+    this.hooks = hooks;
+  }
+
+  /**
+   * Applies the entry and returns its header.
+   * @throws MalformedBytes
+   */
+  apply(bytes: Uint8Array): EntryHeader {
+    return visitEntry(bytes, this, this.lists);
+  }
+
+  open(segment: number, head: Head): void {
+    assert(!this.hooks.awaited.has(segment), 'an opened segment was free');
+    this.store.open(segment, head);
+  }
+
+  put(to: Location, tag: number, supersedes: RecordRefs, record: Uint8Array): void {
+    this.append(to, record);
+    this.store.put(to, tag, this.withoutAwaited(supersedes));
+  }
+
+  move(to: Location, from: Location, tag: number, record: Uint8Array): void {
+    this.append(to, record);
+    if (this.isAwaited(from)) this.store.moveIn(to, from, tag, record.length);
+    else this.store.move(to, from, tag, record.length);
+  }
+
+  remove(records: RecordRefs): void {
+    this.store.remove(this.withoutAwaited(records));
+  }
+
+  seal(number: number, length: number, checksum: number, serial: number): void {
+    this.store.seal(number, number);
+    const segment = this.store.table.get(number);
+    assert(
+      segment.length === length && segment.serial === serial,
+      'a member seals the segment that the primary has sealed',
+    );
+    if (segment.checksum === checksum) return this.hooks.onSealed(number);
+    // A bit has flipped in the open segment, here or at the primary. The primary's copy is authoritative, because it
+    // serves the reads.
+    this.store.adoptSeal(number, checksum);
+    this.hooks.onSealedDamaged(number, checksum);
+  }
+
+  release(number: number, checksum: number, bytes: Uint8Array): void {
+    if (this.hooks.awaited.has(number)) {
+      this.hooks.onAwaitedReleased(number, bytes, checksum);
+      return;
+    }
+    const segment = this.store.table.get(number);
+    assert(
+      segment.checksum === checksum && segment.length === bytes.length,
+      'a member releases the same segment as the primary',
+    );
+    this.store.release(number);
+    this.hooks.onReleased(number, bytes, checksum);
+  }
+
+  lose(number: number, checksum: number, _liveBytes: number, records: RecordRefs): void {
+    if (!this.hooks.awaited.has(number)) this.loseHere(number, checksum, records);
+    this.hooks.onLost(number, checksum);
+  }
+
+  private loseHere(number: number, checksum: number, records: RecordRefs): void {
+    const segment = this.store.table.get(number);
+    assert(segment.checksum === checksum, 'a member loses the same segment as the primary');
+    // A member may happen to have the raw bytes, but all members must drop the segment alike.
+    if (segment.isRaw) this.store.dropBytes(number);
+    this.store.lose(number, records);
+  }
+
+  private append(to: Location, record: Uint8Array): void {
+    const placed = this.store.appendCopy(segmentOf(to), record);
+    assert(placed === to, 'a member appends where the primary did');
+  }
+
+  private isAwaited(location: Location): boolean {
+    return this.hooks.awaited.has(segmentOf(location));
+  }
+
+  private withoutAwaited(refs: RecordRefs): RecordRefs {
+    if (this.hooks.awaited.size === 0) return refs;
+    this.kept.clear();
+    for (let i = 0; i < refs.count; i++) {
+      const location = refs.location(i);
+      if (this.isAwaited(location)) this.store.headless.forget(location);
+      else this.kept.add(refs.tag(i), location, refs.sizeBytes(i));
+    }
+    return this.kept;
+  }
+}

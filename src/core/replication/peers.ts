@@ -1,0 +1,277 @@
+/** Tracks a partition's other members on its primary: the progress of each, and what to send to them. */
+import { LIMITS } from '../../base/limits.js';
+import type { GroupMember, PartitionName } from '../cluster/map/cluster-map.js';
+import type { Pressure } from './memory/node-memory.js';
+import type { GroupPort, LogEntry } from './messages.js';
+import type { PartitionLog } from './partition-log.js';
+import type { PartitionState } from './partition-state.js';
+import type { TransferStream } from './resync/transfer-stream.js';
+
+/** The delay after which a peer is sent a new commit index if there is nothing else to send. */
+const COMMIT_NOTICE_MS = 10;
+/**
+ * The longer delay for commits that wait for disks. COMMIT_NOTICE_MS has usually passed by the time of such a commit, and
+ * the next entry follows soon.
+ */
+const FLUSHED_COMMIT_NOTICE_MS = 50;
+/** The delay after which an unanswered Append is followed by a probe, which reveals what was lost. */
+const PROBE_MS = 200;
+
+/** The part of Learners that this module uses. */
+interface Streams {
+  streamOf(progress: PeerProgress): TransferStream | undefined;
+}
+
+/**
+ * Sends a primary's log to its peers: the entries that each lacks, as far as its window allows, and empty Appends when
+ * they are due.
+ */
+export class AppendSender {
+  private readonly name: PartitionName;
+  private readonly state: PartitionState;
+  private readonly learners: Streams;
+  private readonly port: GroupPort;
+
+  constructor(name: PartitionName, state: PartitionState, learners: Streams, port: GroupPort) {
+    this.name = name;
+    this.state = state;
+    this.learners = learners;
+    this.port = port;
+  }
+
+  /** @param isUrgent Whether memory is freed once the peer has applied the committed entries. */
+  sendTo(peer: PeerProgress, epoch: number, nowMs: number, isUrgent = true): void {
+    if (nowMs < peer.pausedUntilMs) return;
+    if (peer.joinIndex > 0) this.sendToLearner(peer, epoch, nowMs);
+    else this.sendLog(peer, epoch, this.state.appliedIndex, nowMs, isUrgent);
+  }
+
+  private sendToLearner(peer: PeerProgress, epoch: number, nowMs: number): void {
+    const stream = this.learners.streamOf(peer);
+    if (stream === undefined) return;
+    const { appliedIndex } = this.state;
+    if (!stream.hasBegun) {
+      // Accepting this append is the learner's promise, after which the stream begins.
+      if (peer.owesAppend || this.isProbeDue(peer, nowMs)) this.send(peer, epoch, 0, [], 0, nowMs);
+      return;
+    }
+    const commitIndex = Math.min(appliedIndex, stream.commitLimit);
+    // In a new epoch nothing is sent before the promise, because a refused message would be missing from the stream.
+    if (stream.isBegunAtLearner && !peer.isFollowing) return this.sendLog(peer, epoch, commitIndex, nowMs);
+    this.sendFrames(peer, nowMs);
+    if (!stream.isBegunAtLearner) return;
+    this.sendLog(peer, epoch, Math.min(appliedIndex, stream.commitLimit), nowMs);
+    this.sendFrames(peer, nowMs);
+  }
+
+  private sendFrames(peer: PeerProgress, nowMs: number): void {
+    const frames = this.learners.streamOf(peer)?.takeReady(this.state.appliedIndex, peer.next, nowMs) ?? [];
+    for (const message of frames) this.port.send(peer.member.nodeId, message);
+  }
+
+  private sendLog(peer: PeerProgress, epoch: number, commitIndex: number, nowMs: number, isUrgent = true): void {
+    const { log } = this.state;
+    while (
+      peer.isFollowing &&
+      peer.next <= log.lastIndex &&
+      log.bytesBetween(peer.held, peer.next - 1) < LIMITS.maxPartitionInflightBytes
+    ) {
+      const entries = log.slice(peer.next, log.lastIndex, LIMITS.maxPartitionAppendBytes);
+      this.send(peer, epoch, peer.next - 1, entries, commitIndex, nowMs);
+    }
+    const waitMs = !isUrgent && log.journal?.isWaitedFor === true ? FLUSHED_COMMIT_NOTICE_MS : COMMIT_NOTICE_MS;
+    const reportsFlushes = this.knowsAll(peer, commitIndex) || nowMs - peer.lastSentMs < waitMs;
+    if (peer.owesAppend || !reportsFlushes || this.isProbeDue(peer, nowMs)) {
+      this.send(peer, epoch, peer.next - 1, [], commitIndex, nowMs);
+    }
+  }
+
+  /** Returns whether nothing needs to be sent to a replica, however much time passes. */
+  isSettled(peer: PeerProgress): boolean {
+    const hasAll = peer.isFollowing && peer.next > this.state.log.lastIndex;
+    return hasAll && !peer.owesAppend && !peer.isWaitedFor && this.knowsAll(peer, this.state.appliedIndex);
+  }
+
+  private knowsAll(peer: PeerProgress, commitIndex: number): boolean {
+    return (
+      peer.reportedCommit >= commitIndex && (!peer.hasJournal || peer.reportedDurable >= this.state.log.durableIndex)
+    );
+  }
+
+  private isProbeDue(peer: PeerProgress, nowMs: number): boolean {
+    return nowMs - peer.lastSentMs >= PROBE_MS && peer.isWaitedFor;
+  }
+
+  private send(
+    peer: PeerProgress,
+    epoch: number,
+    prevIndex: number,
+    entries: readonly LogEntry[],
+    commitIndex: number,
+    nowMs: number,
+  ): void {
+    const { joinIndex, askedBytes } = peer;
+    const prevEpoch = prevIndex === 0 ? 0 : (this.state.log.epochAt(prevIndex) ?? 0);
+    if (peer.hasJournal) peer.reportedDurable = this.state.log.durableIndex;
+    this.port.send(peer.member.nodeId, {
+      type: 'append',
+      group: this.name.group,
+      position: this.name.position,
+      epoch,
+      joinIndex,
+      prevIndex,
+      prevEpoch,
+      commitIndex,
+      entries,
+      askedBytes,
+      durableIndex: peer.hasJournal ? peer.reportedDurable : undefined,
+    });
+    peer.onSent(prevIndex + entries.length, commitIndex, nowMs);
+  }
+}
+
+/**
+ * A peer's replication state:
+ * - `asked`: it has not yet accepted an Append of this epoch, which would be its promise to refuse all earlier epochs.
+ * - `comparing`: it has promised. It is sent empty Appends until one matches, since anything after a refused Append
+ *   would be refused too.
+ * - `following`: its log matches ours from `held` on, and it accepts what is sent.
+ */
+type PeerState = 'asked' | 'comparing' | 'following';
+
+/**
+ * What a primary knows about one replica or learner in the current epoch: how far it has acknowledged, and what is in
+ * flight to it. This is reset with every epoch, since acknowledgements count only in the epoch in which they were given
+ * (docs/internals/replication.md, I5).
+ */
+export class PeerProgress {
+  readonly member: GroupMember;
+  /** The join index of a learner's stream, or 0 for a replica. */
+  readonly joinIndex: number;
+  state: PeerState = 'asked';
+  /** The index acknowledged in this epoch. Invariant: matched < next. */
+  matched = 0;
+  /**
+   * The index known to be in its log, including by acknowledgements from this primary's earlier epochs. Invariant:
+   * matched <= held.
+   */
+  held = 0;
+  /** The index that it has applied, in any epoch. It never decreases. */
+  applied = 0;
+  /** Whether it has reported a journal in this epoch. */
+  hasJournal = false;
+  /**
+   * The flushed index that it has reported in this epoch. Without a journal this equals `matched`, since its disk
+   * guarantees nothing.
+   */
+  flushed = 0;
+  reportedDurable = 0;
+  /** The next index to send. Earlier entries have been sent on the current connection. */
+  next: number;
+  /**
+   * Whether an Append must be sent even if empty: to open the epoch, to announce the commit index, or to get a reply.
+   */
+  owesAppend = true;
+  /** The last commit index sent to it. */
+  reportedCommit = 0;
+  lastSentMs = -Infinity;
+  /** When the oldest unacknowledged Append was sent, or undefined if all are acknowledged. */
+  unacknowledgedSinceMs: number | undefined;
+  /** The cumulative log cost up to which the peer has granted memory. */
+  private grantedThrough = 0;
+  /** Its last reported memory pressure, received at `heardAtMs`. */
+  pressure: Pressure = 'none';
+  heardAtMs = -Infinity;
+  /** The memory to request from it with the next Append, and the time of the last request. */
+  askedBytes = 0;
+  askedAtMs = -Infinity;
+  /** Nothing is sent before this time, because the peer's map is older than this epoch. */
+  pausedUntilMs = -Infinity;
+
+  /** @param heldIndex The index that it certainly has. All later entries are sent to it. */
+  constructor(member: GroupMember, joinIndex: number, heldIndex: number) {
+    this.member = member;
+    this.joinIndex = joinIndex;
+    this.held = heldIndex;
+    this.next = heldIndex + 1;
+  }
+
+  get hasPromised(): boolean {
+    return this.state !== 'asked';
+  }
+
+  get isFollowing(): boolean {
+    return this.state === 'following';
+  }
+
+  /** Whether the primary is waiting for its acknowledgement or its flush. */
+  get isWaitedFor(): boolean {
+    return this.unacknowledgedSinceMs !== undefined || this.flushed < this.matched;
+  }
+
+  /** Returns the memory that it has granted for entries after the last one of `log`. */
+  grantedBytes(log: PartitionLog): number {
+    if (this.grantedThrough >= Number.MAX_SAFE_INTEGER) return Infinity;
+    return this.grantedThrough - log.costAt(log.lastIndex);
+  }
+
+  /** Drops its grant, and asks for a new one. */
+  voidGrant(): void {
+    this.grantedThrough = 0;
+    this.owesAppend = true;
+  }
+
+  /**
+   * Records that it has granted `freeBytes` for the entries after `index`.
+   * @param mayShrink Whether a memory limit has been lowered, which the peer may learn later than this node.
+   */
+  onGranted(log: PartitionLog, index: number, freeBytes: number, mayShrink = false): void {
+    // A late reply for a dropped index is older than what the peer has reported since.
+    if (index < log.firstIndex - 1) return;
+    if (mayShrink || this.grantedThrough >= Number.MAX_SAFE_INTEGER) this.grantedThrough = 0;
+    this.grantedThrough = Math.max(this.grantedThrough, log.costAt(index) + freeBytes);
+  }
+
+  /** Starts a learner's progress from the state at `index`, where its stream begins. */
+  beginAt(index: number): void {
+    this.matched = this.held = this.flushed = index;
+    this.next = index + 1;
+    // The reply says whether the listed segments fit at the learner (resync-space.ts).
+    this.owesAppend = true;
+  }
+
+  /** Reopens the epoch, because the opening Append or its reply may have been lost. */
+  reopen(): void {
+    this.state = 'asked';
+    this.owesAppend = true;
+  }
+
+  /** An Append ending at `lastIndex` has been sent. */
+  onSent(lastIndex: number, commitIndex: number, nowMs: number): void {
+    this.next = lastIndex + 1;
+    this.reportedCommit = Math.max(this.reportedCommit, commitIndex);
+    this.owesAppend = false;
+    this.askedBytes = 0;
+    this.lastSentMs = nowMs;
+    this.unacknowledgedSinceMs ??= nowMs;
+  }
+
+  onMatched(index: number, nowMs: number, flushedIndex?: number): void {
+    this.hasJournal = flushedIndex !== undefined;
+    this.flushed = Math.max(this.flushed, flushedIndex ?? index);
+    // The peer repeats its index after each flush, which does not prove that appends reach it.
+    if (this.hasJournal && this.isFollowing && index <= this.matched && this.matched < this.next - 1) return;
+    this.state = 'following';
+    if (index > this.matched) this.matched = index;
+    if (index > this.held) this.held = index;
+    if (this.next <= index) this.next = index + 1;
+    this.unacknowledgedSinceMs = this.matched >= this.next - 1 ? undefined : nowMs;
+  }
+
+  /** Resends everything after the index that the peer certainly has. */
+  rewind(): void {
+    if (this.state === 'following') this.state = 'comparing';
+    this.next = this.held + 1;
+    this.owesAppend = true;
+  }
+}

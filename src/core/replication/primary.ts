@@ -1,0 +1,556 @@
+/**
+ * The primary of a partition (docs/internals/replication.md). It assigns each change the next index, sends it to all
+ * replicas and learners, and commits it once all members and all counted learners have it. Configurations come from
+ * outside, as in Lamport, Malkhi, Zhou, "Vertical Paxos and primary-backup replication", PODC 2009.
+ *
+ * State: inherited entries are applied as they are committed, as on a replica. After that the primary serves, and its
+ * store is the newest state, including uncommitted entries. Messages: it sends Append, receives AppendReply, and sends
+ * frames to learners (transfer-stream.ts).
+ *
+ * I5: an acknowledgement counts only in its epoch. I6: a commit needs all members and all counted learners. I9: a
+ * released segment is freed, and its number reused, only once all members have applied the release. Nothing is
+ * committed before all members have promised the epoch.
+ *
+ * GroupReplica owns it. It knows nothing of the lease, which the code that replies to clients checks (actors/ecc).
+ */
+import { assert } from '../../base/assert.js';
+import type { NodeId } from '../../base/ids.js';
+import { LIMITS } from '../../base/limits.js';
+import {
+  type GroupMember,
+  type JoiningMember,
+  type PartitionName,
+  sameMember,
+  UNDONE_VERSIONS,
+} from '../cluster/map/cluster-map.js';
+import type { Declaration } from '../cluster/map/map-commands.js';
+import type { SegmentStore } from '../store/segments/segment-store.js';
+import { decodeHeader, encodeHeader, type EntryHeader } from './codecs/entry-codec.js';
+import type { GroupJournal } from './group-journal.js';
+import type { NodeMemory } from './memory/node-memory.js';
+import { PrimaryMemory, ReleaseQueue } from './memory/primary-memory.js';
+import type { AppendReply, GroupPort, TransferKept, TransferTaken } from './messages.js';
+import type { Note, Notes } from './notes.js';
+import type { ParityFolds } from './parity-shards.js';
+import {
+  advance,
+  applierTo,
+  applyThrough,
+  type PartitionState,
+  unappliedCost,
+  withAllNotes,
+} from './partition-state.js';
+import { AppendSender, PeerProgress } from './peers.js';
+import type { RecordedStore } from './recorded-store.js';
+import type { KeptSums } from './resync/kept-sums.js';
+import { Learners } from './resync/learners.js';
+import type { TransferPace } from './resync/transfer-pace.js';
+import type { LearnerProgress } from './resync/transfer-stream.js';
+
+/** An entry larger than this accepts no further changes. */
+const FULL_ENTRY_BYTES = 64 * 1024;
+/** The retry delay for a peer whose map is behind. */
+const NOT_YET_PAUSE_MS = 10;
+const NO_PEERS: readonly PeerProgress[] = [];
+
+/** The part of a group's configuration that concerns one partition. */
+export interface PartitionConfiguration {
+  readonly epoch: number;
+  /** All members except the primary itself. */
+  readonly replicas: readonly GroupMember[];
+  readonly learners: readonly JoiningMember[];
+  /** The holder of the data position, which is the partition's primary when it is in sync. */
+  readonly holder: NodeId;
+  /** The bound above which no index is assigned. */
+  readonly versionFloor: number;
+  /** See `Group.undone`. Defaults to 0. */
+  readonly undone?: number | undefined;
+  /** Whether the map lists former members of the group, in which case nothing new may be committed (I35). */
+  readonly hasFormerMembers?: boolean;
+}
+
+export interface PrimaryDeps {
+  readonly name: PartitionName;
+  readonly state: PartitionState;
+  /** Set at a parity position, where an acting primary folds committed segments like any other parity holder. */
+  readonly folds: ParityFolds | undefined;
+  /** Returns whether this node is also primary of that other position of the group. */
+  readonly leads: (position: number) => boolean;
+  /** Creates the store that executes requests on `state`, which by then is applied to the end of its log. */
+  readonly newStore: () => RecordedStore;
+  /** The node's memory accounting. */
+  readonly memory: NodeMemory;
+  /** The group's cached memory sums. */
+  readonly sums: KeptSums;
+  readonly pace: TransferPace;
+  readonly journal?: Pick<GroupJournal, 'restsSinceMs'> | undefined;
+  readonly port: GroupPort;
+}
+
+export class Primary {
+  /** The epoch of the configuration. Read-only for other classes. */
+  epoch: number;
+  private readonly deps: PrimaryDeps;
+  private configuration: PartitionConfiguration;
+  private replicas: readonly PeerProgress[] = [];
+  private readonly learners: Learners;
+  private readonly sender: AppendSender;
+  private readonly releases: ReleaseQueue;
+  readonly memory: PrimaryMemory;
+  private readonly changes = new NewestChanges();
+  /** The last log index when this node became primary. */
+  private readonly inheritedIndex: number;
+  /**
+   * The newest state. It is set once all members have promised the epoch and all inherited entries are committed and
+   * applied.
+   */
+  private newest: RecordedStore | undefined;
+  /** The primary serves nothing in epochs up to and including this one. */
+  private letGoEpoch = 0;
+
+  constructor(deps: PrimaryDeps, configuration: PartitionConfiguration) {
+    const { state, name, folds, leads, pace, port } = deps;
+    this.deps = deps;
+    this.configuration = configuration;
+    this.epoch = configuration.epoch;
+    this.inheritedIndex = state.log.lastIndex;
+    this.learners = new Learners(name, state, pace, port);
+    this.sender = new AppendSender(name, state, this.learners, port);
+    this.releases = new ReleaseQueue(state.store);
+    this.memory = new PrimaryMemory({
+      memory: deps.memory,
+      state,
+      releases: this.releases,
+      peers: () => this.peers(),
+      pausedLearners: () => (this.learners.isEmpty ? NO_PEERS : [...this.learners.paused()]),
+      appliedEverywhere: () => this.appliedEverywhere(),
+      folds,
+      leads,
+      recorder: () => this.newest?.recorder,
+    });
+    this.openEpoch([]);
+  }
+
+  /** The newest state. It may be modified only inside `change`. */
+  get store(): SegmentStore {
+    if (this.newest === undefined) assert(false, 'a primary serves only after it has taken over');
+    this.deps.sums.forget();
+    return this.newest.segments;
+  }
+
+  /** The index of the newest entry, including the one that is still open for changes. */
+  get lastIndex(): number {
+    const isOpen = this.newest !== undefined && this.newest.recorder.openBytes > 0;
+    return this.deps.state.log.lastIndex + (isOpen ? 1 : 0);
+  }
+
+  get commitIndex(): number {
+    return this.deps.state.appliedIndex;
+  }
+
+  /** With journals, the index up to which entries survive a power failure. Otherwise the commit index. */
+  get durableIndex(): number {
+    return this.deps.state.log.durableIndex;
+  }
+
+  /** Whether this primary has taken over and has not released the partition. Its replies still need a lease. */
+  get serving(): boolean {
+    return this.newest !== undefined && this.letGoEpoch < this.epoch;
+  }
+
+  /** Whether its store has uncommitted changes. */
+  get isAhead(): boolean {
+    return this.newest !== undefined && this.lastIndex > this.commitIndex;
+  }
+
+  /** Whether it has entries that cannot commit until the group's former members are forgotten (I35). */
+  get waitsToCommit(): boolean {
+    return this.configuration.hasFormerMembers === true && this.lastIndex > this.knownCommitted();
+  }
+
+  /** Whether `flush` has nothing to do until the next input. */
+  get isAtRest(): boolean {
+    const isSettled = this.newest !== undefined && !this.isAhead && this.learners.isEmpty;
+    return isSettled && this.replicas.every((peer) => this.sender.isSettled(peer));
+  }
+
+  /** Whether there is no other member, in which case even acknowledgements of writes need the lease (I6). */
+  get isAlone(): boolean {
+    return this.replicas.length === 0;
+  }
+
+  /**
+   * Whether writes must wait (backpressure), because so much is uncommitted or the log is near the end of its index
+   * range.
+   */
+  get isFull(): boolean {
+    const { log } = this.deps.state;
+    return (
+      log.bytesBetween(this.commitIndex, log.lastIndex) >= LIMITS.maxPartitionUncommittedBytes ||
+      log.lastIndex + LIMITS.maxEntriesPerChange >= this.configuration.versionFloor ||
+      log.lastIndex - log.durableIndex >= UNDONE_VERSIONS / 2 ||
+      this.deps.journal?.restsSinceMs !== undefined ||
+      this.memory.isBehind
+    );
+  }
+
+  /** The memory that may still be needed to apply the inherited entries, and that notes hold or reserve. */
+  get promisedBytes(): number {
+    return (this.newest === undefined ? unappliedCost(this.deps.state) : 0) + this.notes.costBytes;
+  }
+
+  /** The bytes of segments that have been cut for learners and not yet sent. */
+  get frameBytes(): number {
+    return this.learners.heldBytes;
+  }
+
+  /**
+   * Lets `work` change the store, and records the changes even if it throws. The changes of one event-loop iteration
+   * share an entry, which `flush` closes. The returned `index` is what a reply must wait for, or 0 if nothing changed.
+   * @param isOneStep Whether the change must be in a single entry, so that no later primary continues with only a part
+   *   of it.
+   */
+  change<Result>(work: () => Result, isOneStep = false): { readonly result: Result; readonly index: number } {
+    const { newest } = this;
+    assert(this.serving && newest !== undefined, 'only a primary that serves changes its partition');
+    const { recorder } = newest;
+    if (isOneStep) recorder.cut();
+    const before = recorder.openBytes;
+    const piecesBefore = recorder.pieceCount;
+    let hasChanged: boolean;
+    let result: Result;
+    this.deps.sums.begin();
+    try {
+      result = isOneStep ? newest.inOneStep(work) : work();
+    } finally {
+      hasChanged = recorder.openBytes !== before || recorder.pieceCount > piecesBefore;
+      this.append(recorder.takePieces());
+      if (hasChanged) {
+        this.changes.add(this.lastIndex, recorder.takeTags());
+        this.releases.add(this.lastIndex, recorder.takeReleased());
+        if (this.isAlone || recorder.openBytes >= FULL_ENTRY_BYTES) this.closeEntry();
+      }
+      this.deps.sums.end();
+    }
+    return { result, index: hasChanged ? this.lastIndex : 0 };
+  }
+
+  /**
+   * Deletes all keys with a separate entry that consists only of a header. It covers the keys whose value has a lower
+   * version than that of its index. The reply must wait for `index`.
+   */
+  endAllKeys(): { readonly removed: number; readonly index: number } {
+    assert(this.serving && this.newest !== undefined, 'only a primary that serves changes its partition');
+    const { newest } = this;
+    this.deps.sums.begin();
+    this.append(newest.recorder.takeEntry());
+    const index = this.deps.state.log.lastIndex + 1;
+    const removed = newest.segments.flush(this.versionAt(index));
+    this.append([encodeHeader(newest.header())]);
+    this.changes.addAll(index);
+    this.maybeCommit();
+    this.deps.sums.end();
+    return { removed, index };
+  }
+
+  /** The newest notes. */
+  get notes(): Notes {
+    return (this.newest ?? this.deps.state).notes;
+  }
+
+  /** Whether a learner's stream cannot start before staged batches have ended. */
+  get delaysResync(): boolean {
+    return this.notes.batchBytes > LIMITS.maxTransferredPieceBytes && this.learners.isAnyWaiting;
+  }
+
+  /** Sets or removes a note, inside `change`. It is logged even if it changes nothing. */
+  setNote(name: string, note: Note | undefined): void {
+    this.notes.apply([name, note]);
+    this.newest?.recorder.note([name, note]);
+  }
+
+  /** Appends an entry that is only a header, so that the next primary learns the store's time and clock offset (I34). */
+  logTime(): void {
+    assert(this.serving && this.newest !== undefined, 'only a primary that serves changes its partition');
+    this.deps.sums.begin();
+    this.append(this.newest.recorder.takeEntry());
+    this.append([encodeHeader(this.newest.header())]);
+    this.maybeCommit();
+    this.deps.sums.end();
+  }
+
+  /**
+   * Returns the version for a new value of the key with this tag: the index of its entry, which contains no other value
+   * of that key.
+   */
+  nextVersion(tag: number): number {
+    const { log } = this.deps.state;
+    const recorder = this.newest?.recorder;
+    if (recorder === undefined) return this.versionAt(log.lastIndex + 1);
+    if (this.changes.indexOf(tag) > log.lastIndex + recorder.pieceCount) recorder.cut();
+    return this.versionAt(log.lastIndex + recorder.pieceCount + 1);
+  }
+
+  /** Returns the version of the values in the entry at `index`. */
+  versionAt(index: number): number {
+    return index + (this.configuration.undone ?? 0) * UNDONE_VERSIONS;
+  }
+
+  private append(entries: readonly Uint8Array[]): void {
+    const { log } = this.deps.state;
+    for (const bytes of entries) log.append([{ index: log.lastIndex + 1, epoch: this.epoch, bytes }]);
+  }
+
+  /** Closes the current entry, so that subsequent changes go into a new one. */
+  private closeEntry(): void {
+    if (this.newest === undefined) return;
+    this.append(this.newest.recorder.takeEntry());
+    this.maybeCommit();
+  }
+
+  /** Returns the index that a reply about this tag must wait for (I7), or 0 if all its changes are committed. */
+  uncommittedIndexOf(tag: number): number {
+    const index = this.changes.indexOf(tag);
+    return index > this.commitIndex ? index : 0;
+  }
+
+  /** Returns a number that rises when a key with this tag is created, and is at least the index of its last change. */
+  lastChangeOf(tag: number): number {
+    return this.changes.indexOf(tag);
+  }
+
+  // ------------------------------------------------------------------ configuration
+
+  onConfiguration(configuration: PartitionConfiguration): void {
+    this.closeEntry();
+    const isNewEpoch = configuration.epoch > this.epoch;
+    this.configuration = configuration;
+    this.epoch = configuration.epoch;
+    if (isNewEpoch) this.openEpoch(this.replicas);
+    else this.learners.onJoining(configuration);
+    this.maybeCommit();
+  }
+
+  /** Stops serving in epochs up to `epoch`. */
+  letGo(epoch: number): void {
+    this.letGoEpoch = Math.max(this.letGoEpoch, epoch);
+  }
+
+  onConnected(peer: GroupMember): void {
+    this.replicaOf(peer)?.rewind();
+  }
+
+  onDisconnected(peer: GroupMember): void {
+    this.learners.onDisconnected(peer);
+    this.maybeCommit();
+  }
+
+  /**
+   * Gives up the primary role and rolls back uncommitted changes, so that the store is the state at the commit index.
+   */
+  resign(): void {
+    const { store } = this.deps.state;
+    this.learners.close();
+    if (this.newest !== undefined) this.append(this.newest.recorder.takeEntry());
+    this.newest?.takeBack();
+    this.newest = undefined;
+    // Pending releases are committed, so a replica treats them as finished.
+    for (const number of store.releasingNumbers()) store.finishRelease(number);
+  }
+
+  // ------------------------------------------------------------------ messages
+
+  onAppendReply(from: GroupMember, reply: AppendReply, nowMs: number): void {
+    const peer = reply.joinIndex === 0 ? this.replicaOf(from) : this.learners.progressOf(from, reply.joinIndex);
+    if (peer === undefined || reply.epoch !== this.epoch) return;
+    switch (reply.status) {
+      case 'matched':
+        if (reply.appliedIndex > this.deps.state.log.lastIndex) return this.deps.port.onLacksCommitted();
+        // The reply belongs to a log that this one has replaced.
+        if (reply.index > this.deps.state.log.lastIndex) return;
+        peer.applied = Math.max(peer.applied, reply.appliedIndex);
+        peer.onMatched(reply.index, nowMs, reply.flushedIndex);
+        peer.onGranted(this.deps.state.log, reply.index, reply.freeBytes, this.memory.mayGrantsShrink);
+        peer.pressure = reply.pressure;
+        peer.heardAtMs = nowMs;
+        this.maybeCommit();
+        return;
+      case 'gap':
+        if (reply.joinIndex > 0) this.learners.break(peer);
+        else if (peer.isFollowing) peer.rewind();
+        return;
+      case 'not-yet':
+        peer.pausedUntilMs = nowMs + NOT_YET_PAUSE_MS;
+        peer.rewind();
+        return;
+      case 'stale':
+        return; // The map that deposes this primary will arrive.
+    }
+  }
+
+  /** Called when the journal has flushed more of the log, or is no longer waited for. */
+  onFlushed(): void {
+    this.maybeCommit();
+  }
+
+  onTransferKept(from: GroupMember, kept: TransferKept, nowMs: number): void {
+    this.learners.onKept(from, kept, nowMs);
+  }
+
+  onTransferTaken(from: GroupMember, taken: TransferTaken, nowMs: number): void {
+    this.learners.onTaken(from, taken, nowMs);
+    this.maybeCommit();
+  }
+
+  // ------------------------------------------------------------------ time
+
+  /** Sends all pending output. */
+  flush(nowMs: number): void {
+    const { newest, learners, sender } = this;
+    const { memory, state } = this.deps;
+    if (newest !== undefined && newest.recorder.openBytes > 0) this.closeEntry();
+    const isUrgent = state.log.journal === undefined || !this.releases.isEmpty;
+    for (const peer of this.replicas) sender.sendTo(peer, this.epoch, nowMs, isUrgent);
+    if (learners.isEmpty) return state.log.dropThrough(this.commitIndex);
+    if (newest !== undefined) {
+      const header = (): EntryHeader => withAllNotes(newest.header(), newest.notes);
+      learners.cut(this.delaysResync ? undefined : header, memory.hasCacheSpace('ahead'), nowMs);
+    }
+    for (const peer of learners.open()) sender.sendTo(peer, this.epoch, nowMs);
+    this.maybeCommit();
+    state.log.dropThrough(Math.min(this.commitIndex, learners.neededFrom(memory.learnerLogBytes) - 1));
+  }
+
+  // ------------------------------------------------------------------ what the leader of the map is told
+
+  declarations(): readonly Declaration[] {
+    const { name } = this.deps;
+    return this.learners
+      .declared()
+      .map(({ member, joinIndex }) => ({ ...name, epoch: this.epoch, learner: member, joinIndex }));
+  }
+
+  /** Returns the join indexes of the broken streams. */
+  brokenJoins(): readonly number[] {
+    return this.learners.brokenJoins();
+  }
+
+  transfers(): Iterable<LearnerProgress> {
+    return this.learners.progress();
+  }
+
+  /** Yields, for each peer, the time since which its oldest Append has been unacknowledged. */
+  *unacknowledged(): IterableIterator<{ readonly peer: GroupMember; readonly sinceMs: number }> {
+    for (const { member, unacknowledgedSinceMs: sinceMs } of [...this.replicas, ...this.learners.open()]) {
+      if (sinceMs !== undefined) yield { peer: member, sinceMs };
+    }
+  }
+
+  // ------------------------------------------------------------------ inside
+
+  private openEpoch(before: readonly PeerProgress[]): void {
+    this.replicas = this.configuration.replicas.map((member) => {
+      // Every member has all that is committed.
+      const peer = new PeerProgress(member, 0, this.commitIndex);
+      const known = before.find((other) => sameMember(other.member, member));
+      if (known !== undefined) peer.applied = known.applied;
+      return peer;
+    });
+    this.learners.onJoining(this.configuration);
+    this.maybeCommit();
+  }
+
+  private replicaOf(peer: GroupMember): PeerProgress | undefined {
+    return this.replicas.find(({ member }) => sameMember(member, peer));
+  }
+
+  private get allPromised(): boolean {
+    for (const peer of this.replicas) if (!peer.hasPromised) return false;
+    return true;
+  }
+
+  private maybeCommit(): void {
+    if (!this.allPromised) return;
+    const { learners } = this;
+    const { log } = this.deps.state;
+    const hasLearners = !learners.isEmpty;
+    let index = Math.min(log.vouchedIndex, hasLearners ? learners.countedIndex() : Infinity);
+    let flushed = Math.min(log.journal?.flushedIndex ?? Infinity, hasLearners ? learners.flushedIndex() : Infinity);
+    for (const peer of this.replicas) {
+      index = Math.min(index, peer.matched);
+      flushed = Math.min(flushed, peer.flushed);
+    }
+    if (this.configuration.hasFormerMembers === true) index = Math.min(index, this.knownCommitted());
+    if (index > this.commitIndex) this.commitThrough(index);
+    log.durableIndex = Math.max(log.durableIndex, Math.min(flushed, this.commitIndex));
+    if (hasLearners) learners.maybeCount(this.commitIndex);
+    this.maybeTakeOver();
+    this.releases.free(this.appliedEverywhere());
+  }
+
+  /** A replica may know of more committed entries than a primary does just after a failover. */
+  private knownCommitted(): number {
+    return Math.max(this.commitIndex, ...this.replicas.map(({ applied }) => applied));
+  }
+
+  private commitThrough(index: number): void {
+    const { state, folds, name, port } = this.deps;
+    if (this.newest === undefined) applyThrough(state, index, applierTo(state.store, folds, new Set()));
+    else {
+      while (state.appliedIndex < index) {
+        const { bytes } = state.log.get(state.appliedIndex + 1);
+        folds?.onCommitted(state.store, bytes);
+        advance(state, decodeHeader(bytes));
+      }
+    }
+    port.onCommitted(name.position, index);
+  }
+
+  private maybeTakeOver(): void {
+    const { newStore, port } = this.deps;
+    if (this.newest !== undefined || this.commitIndex < this.inheritedIndex) return;
+    this.newest = newStore();
+    this.newest.segments.cap.share(this.memory);
+    // The previous primary may have left incomplete large values.
+    if (this.deps.state.store.headless.count > 0) this.change(() => this.store.dropHeadless());
+    port.onRolesChanged();
+  }
+
+  private peers(): readonly PeerProgress[] {
+    return this.learners.isEmpty ? this.replicas : [...this.replicas, ...this.learners.counted()];
+  }
+
+  /** Returns the index up to which every member, including this one, has applied. */
+  private appliedEverywhere(): number {
+    let index = this.commitIndex;
+    for (const peer of this.replicas) index = Math.min(index, peer.applied);
+    return index;
+  }
+}
+
+/** The number of buckets for tags. It must be a power of two. */
+const TAG_PLACES = 4_096;
+
+/**
+ * Tracks, per tag, the index up to which the log must be committed for that tag's data to be committed
+ * (docs/internals/replication.md, I7). Tags with equal low bits share a bucket, so a reply about one may wait for
+ * another, which is harmless.
+ */
+class NewestChanges {
+  private readonly indexes = new Float64Array(TAG_PLACES);
+
+  /** Records that the newest entry, at `index`, changes the keys with these tags. */
+  add(index: number, tags: readonly number[]): void {
+    for (const tag of tags) this.indexes[tag & (TAG_PLACES - 1)] = index;
+  }
+
+  /** Records that the newest entry, at `index`, changes all keys. */
+  addAll(index: number): void {
+    this.indexes.fill(index);
+  }
+
+  /** Returns the index of the last change under the tag, or 0 if there has been none since this node became primary. */
+  indexOf(tag: number): number {
+    return this.indexes[tag & (TAG_PLACES - 1)] ?? 0;
+  }
+}

@@ -1,0 +1,486 @@
+/**
+ * A replica or learner of a partition (docs/internals/replication.md). It receives the primary's log, acknowledges it,
+ * and applies the entries reported as committed. A learner first receives the start of its stream, and then segments
+ * interleaved with the entries (I12).
+ *
+ * State: a PartitionState whose store is the state at appliedIndex. Later entries wait in the log, where the primary of
+ * a later epoch may replace them. A learner has no state until its stream begins. It answers the start with the
+ * segments that it already has (TransferKept) once that is decided; until then it acknowledges entries but applies
+ * none.
+ *
+ * I5: an acknowledgement names the index up to which that particular Append was matched. Accepting an Append promises
+ * its epoch: as soon as the local map has an epoch, Appends of earlier epochs are refused.
+ */
+import { assert } from '../../base/assert.js';
+import type { NodeId } from '../../base/ids.js';
+import { LIMITS } from '../../base/limits.js';
+import { sameMember, type GroupMember, type PartitionName } from '../cluster/map/cluster-map.js';
+import type { PartitionStore } from '../store/segments/partition-store.js';
+import { segmentCharge } from '../store/segments/segment.js';
+import { decodeHeader } from './codecs/entry-codec.js';
+import { digestOfListings } from './codecs/transfer-codec.js';
+import type { GroupJournal } from './group-journal.js';
+import type { NodeMemory, Pressure } from './memory/node-memory.js';
+import type {
+  Append,
+  AppendReply,
+  GroupPort,
+  TransferBegin,
+  TransferFacts,
+  TransferSegment,
+  TransferTaken,
+  TransferVerify,
+} from './messages.js';
+import { Notes } from './notes.js';
+import type { ParityFolds } from './parity-shards.js';
+import type { PartitionLog } from './partition-log.js';
+import { applierTo, applyThrough, type EntryApplier, type PartitionState, unappliedCost } from './partition-state.js';
+import type { ReusableSegments } from './resync/reusable-segments.js';
+
+export interface ReceiverDeps {
+  readonly name: PartitionName;
+  /** Set at a parity position. */
+  readonly folds: ParityFolds | undefined;
+  /** The segments that a learner has retained from before. */
+  readonly kept: ReusableSegments;
+  /** Gives up `kept`, unless the group may depend on it (I60). Returns whether it has. */
+  readonly tryGiveUpKept: () => boolean;
+  /** Creates an empty store for a new stream. */
+  readonly newStore: () => PartitionStore;
+  readonly newLog: (index: number, epoch: number) => PartitionLog;
+  readonly memory: NodeMemory;
+  readonly journal?: Pick<GroupJournal, 'mayComplete'> | undefined;
+  readonly port: GroupPort;
+}
+
+export interface ReceiverConfiguration {
+  readonly epoch: number;
+  readonly primary: GroupMember | undefined;
+  /** The join index of the learner's stream, or 0 for a replica. */
+  readonly joinIndex: number;
+}
+
+/**
+ * A replica is `following` from the start, and applies committed entries. A learner goes through these phases:
+ *
+ *   waiting     for a primary
+ *   promised    its opening Append is accepted, so the stream may begin at any moment
+ *   undecided   the stream has begun; nothing is applied until it is known which old segments it keeps
+ *   taking      segments and entries, until it is promoted and follows
+ *
+ * From any phase it may become `broken`, if it has missed something that will not be resent and must rejoin, or
+ * `short`, if it runs out of memory.
+ */
+type ReceiverPhase = 'following' | 'waiting' | 'promised' | 'undecided' | 'taking' | 'broken' | 'short';
+
+export class Receiver {
+  private readonly deps: ReceiverDeps;
+  private configuration: ReceiverConfiguration;
+  private phase: ReceiverPhase;
+  /** Undefined for a learner whose stream has not begun. */
+  private current: PartitionState | undefined;
+  /** Applies entries to the store of `current`. */
+  private applier: EntryApplier | undefined;
+  /** The segments listed at the start of the stream that are neither received nor released yet. Empty on a replica. */
+  private readonly awaited = new Set<number>();
+  /** The reply to the primary's segment list; undefined once the primary is known to have received it. */
+  private keptNumbers: readonly number[] | undefined;
+  /** The awaited segments whose bytes this node has retained, so that they need no further memory. */
+  private reused: ReadonlySet<number> = new Set();
+  /** The pressure in the last reply. */
+  private reportedPressure: Pressure = 'none';
+  /** The highest commit index received while applying was suspended. */
+  private reportedCommit = 0;
+  private readonly grant: MemoryGrant;
+  /** The index up to which the primary's last Append in this configuration matched, or -1 if none has. */
+  private matched = -1;
+  /** The index flushed to the journal when that Append was last fully acknowledged, or -1 if it has not been. */
+  private reportedFlushed = -1;
+  /** The memory that the primary has requested and not yet had a reply for. */
+  private askedBytes = 0;
+  /** The reply that would make this learner complete, withheld until its data is on disk. */
+  private withheld: { readonly to: NodeId; readonly answer: TransferTaken } | undefined;
+
+  /** @param state The state of a replica. A learner starts without one, unless the partition is orphaned (I62). */
+  constructor(deps: ReceiverDeps, configuration: ReceiverConfiguration, state: PartitionState | undefined) {
+    assert(
+      (state === undefined) === configuration.joinIndex > 0 || configuration.primary === undefined,
+      'a learner starts empty, and a replica with its state',
+    );
+    this.deps = deps;
+    this.configuration = configuration;
+    this.current = state;
+    this.phase = state === undefined ? 'waiting' : 'following';
+    this.grant = new MemoryGrant(deps.memory);
+  }
+
+  /**
+   * The memory that may still be needed for entries that the primary may send without asking, and to apply those
+   * already received.
+   */
+  get promisedBytes(): number {
+    const { current } = this;
+    if (current === undefined || !this.deps.memory.isLimited) return 0;
+    return this.grant.outstanding(current.log) + unappliedCost(current) + current.notes.costBytes;
+  }
+
+  get state(): PartitionState | undefined {
+    return this.current;
+  }
+
+  /** Whether it has all data up to the end of its log, as a replica does, or a learner that may have been declared. */
+  get isComplete(): boolean {
+    return this.current !== undefined && this.awaited.size === 0;
+  }
+
+  /** Whether its state changes only through its log. */
+  get isSettled(): boolean {
+    return this.isComplete && (this.phase === 'following' || this.phase === 'taking');
+  }
+
+  /** Whether it is a learner that has missed something that will not be resent, and so must rejoin. */
+  get isBroken(): boolean {
+    return this.phase === 'broken' || this.phase === 'short';
+  }
+
+  /** Whether it is broken because the remaining data does not fit in memory. */
+  get lacksMemory(): boolean {
+    return this.phase === 'short';
+  }
+
+  /** Returns the numbers of the segments whose bytes the stream has yet to deliver. */
+  missingSegments(): readonly number[] {
+    return this.phase === 'taking' ? [...this.awaited].filter((number) => !this.reused.has(number)) : [];
+  }
+
+  get joinIndex(): number {
+    return this.configuration.joinIndex;
+  }
+
+  onConfiguration(configuration: ReceiverConfiguration): void {
+    const { primary } = this.configuration;
+    const isSamePrimary =
+      primary !== undefined && configuration.primary !== undefined && sameMember(primary, configuration.primary);
+    const isPromoted = this.joinIndex > 0 && configuration.joinIndex === 0;
+    if (isPromoted) {
+      // Its stream may have broken since it was declared complete, but it has acknowledged everything committed since.
+      assert(this.isComplete, 'only a complete learner is promoted');
+      this.phase = 'following';
+    } else if (this.joinIndex > 0 && !isSamePrimary && primary !== undefined) {
+      this.breakOff();
+    }
+    if (configuration.epoch !== this.configuration.epoch) this.grant.onNewEpoch();
+    if (configuration.epoch !== this.configuration.epoch || isPromoted) this.matched = -1;
+    this.configuration = configuration;
+  }
+
+  /** Called when the connection from `peer` is replaced. Anything sent on the previous one may be lost. */
+  onIncoming(peer: GroupMember): void {
+    const { primary } = this.configuration;
+    const isMine = primary !== undefined && sameMember(primary, peer);
+    if (this.joinIndex > 0 && this.phase !== 'waiting' && isMine) this.breakOff();
+  }
+
+  // ------------------------------------------------------------------ messages
+
+  onAppend(from: GroupMember, append: Append): void {
+    const { epoch, primary } = this.configuration;
+    if (append.joinIndex !== this.joinIndex) {
+      // The join, or the promotion, has not been applied on one side yet.
+      this.reply(from, append, 'not-yet', append.prevIndex);
+      return;
+    }
+    if (append.epoch > epoch) return this.reply(from, append, 'not-yet', append.prevIndex);
+    if (append.epoch < epoch) return this.reply(from, append, 'stale', 0);
+    if (primary === undefined || !sameMember(from, primary) || this.isBroken) return;
+    const { current } = this;
+    if (current === undefined) {
+      // Only the opening Append comes before the beginning of the stream.
+      this.phase = 'promised';
+      this.reply(from, append, append.prevIndex === 0 ? 'matched' : 'gap', 0);
+      return;
+    }
+    if (!isMatched(current, append)) {
+      if (this.joinIndex > 0) this.breakOff();
+      else if (Math.min(append.prevIndex, append.commitIndex) > current.log.lastIndex)
+        this.deps.port.onLacksCommitted();
+      this.reply(from, append, 'gap', current.appliedIndex);
+      return;
+    }
+    takeEntries(current.log, append, current.appliedIndex);
+    const matched = append.prevIndex + append.entries.length;
+    if (this.phase === 'undecided') this.hold(current, Math.min(append.commitIndex, matched));
+    else this.applyThrough(current, Math.min(append.commitIndex, matched));
+    const { log } = current;
+    // In cluster versions without durable indexes, members with a journal flush before they acknowledge.
+    const durableIndex = append.durableIndex ?? (log.journal?.reportsFlushes === false ? append.commitIndex : 0);
+    log.durableIndex = Math.max(log.durableIndex, Math.min(durableIndex, matched));
+    this.matched = matched;
+    this.reportedFlushed = -1;
+    this.askedBytes = Math.max(this.askedBytes, append.askedBytes);
+    if (log.vouchedIndex >= matched) this.acknowledge(from, matched);
+  }
+
+  /** Called when the journal has flushed more of the log or the group, or is no longer waited for. */
+  onFlushed(): void {
+    const { current, withheld, matched } = this;
+    const { primary } = this.configuration;
+    if (current === undefined || primary === undefined || this.isBroken) return;
+    const isSignificant = matched >= 0 && this.reportedFlushed !== current.log.journal?.flushedIndex;
+    if (isSignificant) this.acknowledge(primary, Math.min(matched, current.log.vouchedIndex));
+    if (withheld === undefined || this.deps.journal?.mayComplete === false) return;
+    this.withheld = undefined;
+    this.deps.port.send(withheld.to, withheld.answer);
+  }
+
+  /** Reports a changed memory pressure. Without writes there are no acknowledgements that would carry it. */
+  maybeReportPressure(): void {
+    const { current, matched } = this;
+    const { primary } = this.configuration;
+    if (current === undefined || primary === undefined || matched < 0 || this.isBroken) return;
+    if (this.pressure !== this.reportedPressure) this.acknowledge(primary, Math.min(matched, current.log.vouchedIndex));
+  }
+
+  onTransferBegin(from: GroupMember, begin: TransferBegin): void {
+    if (!this.isMyStream(from, begin.joinIndex)) return;
+    if (this.current !== undefined) return this.breakOff();
+    const store = this.deps.newStore();
+    if (!store.beginTransfer(begin)) return this.breakOff();
+    const log = this.deps.newLog(begin.index, begin.indexEpoch);
+    const header = decodeHeader(begin.header);
+    this.current = { store, log, appliedIndex: begin.index, header, notes: new Notes(header.notes) };
+    for (const { number } of begin.sealed) this.awaited.add(number);
+    this.phase = 'undecided';
+    this.deps.kept.onList(begin.sealed, (numbers) => this.onDecided(from, numbers));
+  }
+
+  onTransferSegment(from: GroupMember, { joinIndex, index, image }: TransferSegment): void {
+    if (!this.isMyStream(from, joinIndex)) return;
+    const { folds } = this.deps;
+    this.takeIn(from, joinIndex, index, image.number, segmentCharge(image.bytes.length), (store) =>
+      folds === undefined ? store.restoreSegment(image) : folds.takeIn(store, image),
+    );
+  }
+
+  onTransferFacts(from: GroupMember, message: TransferFacts): void {
+    const { joinIndex, index, facts } = message;
+    if (!this.isMyStream(from, joinIndex)) return;
+    this.takeIn(from, joinIndex, index, facts.number, 0, (store) => this.deps.kept.restore(store, message));
+  }
+
+  onTransferVerify(from: GroupMember, { joinIndex, index }: TransferVerify): void {
+    if (!this.isMyStream(from, joinIndex)) return;
+    // The primary repeats the request.
+    if (this.phase === 'undecided') return;
+    const { current } = this;
+    if (!isInOrder(current, index)) return this.breakOff();
+    this.applyThrough(current, index);
+    if (this.keptNumbers !== undefined) this.sendKept(from, this.keptNumbers);
+    const answer = this.taken({ joinIndex, number: 0, index });
+    this.withheld =
+      this.isComplete && this.deps.journal?.mayComplete === false ? { to: from.nodeId, answer } : undefined;
+    if (this.withheld === undefined) this.deps.port.send(from.nodeId, answer);
+  }
+
+  // ------------------------------------------------------------------ inside
+
+  private breakOff(why: 'broken' | 'short' = 'broken'): void {
+    if (!this.isBroken) this.phase = why;
+  }
+
+  /**
+   * Applies the log exactly up to the frame's cut, then installs the frame's segment, which needs `bytes` of free
+   * memory.
+   */
+  private takeIn(
+    from: GroupMember,
+    joinIndex: number,
+    index: number,
+    number: number,
+    bytes: number,
+    restore: (store: PartitionStore) => boolean,
+  ): void {
+    const { current } = this;
+    this.keptNumbers = undefined;
+    if (this.phase === 'undecided' || !isInOrder(current, index) || !this.awaited.has(number)) return this.breakOff();
+    // The cut is committed, or it would not have been sent.
+    this.applyThrough(current, index);
+    const { memory } = this.deps;
+    // Retained copies are dropped to free memory.
+    if (!memory.hasSpace(bytes)) this.deps.tryGiveUpKept();
+    memory.maybeStretch(bytes);
+    if (!memory.hasSpace(bytes)) return this.breakOff('short');
+    if (!this.awaited.delete(number) || !restore(current.store)) return this.breakOff();
+    this.maybeReportPressure();
+    this.deps.port.send(from.nodeId, this.taken({ joinIndex, number, index: 0 }));
+  }
+
+  /** Bounds the growth of the log while applying is suspended. */
+  private hold({ log }: PartitionState, commitIndex: number): void {
+    this.reportedCommit = Math.max(this.reportedCommit, commitIndex);
+    if (log.bytes > LIMITS.maxUndecidedLogBytes && !this.deps.tryGiveUpKept()) this.breakOff();
+  }
+
+  private onDecided(primary: GroupMember, numbers: readonly number[]): void {
+    const { current } = this;
+    if (this.phase !== 'undecided' || current === undefined) return;
+    this.phase = 'taking';
+    this.keptNumbers = numbers;
+    this.reused = new Set(numbers);
+    this.applyThrough(current, this.reportedCommit);
+    this.deps.memory.resync.onNeedChanged();
+    this.maybeReportPressure();
+    this.sendKept(primary, numbers);
+  }
+
+  private sendKept({ nodeId: to }: GroupMember, numbers: readonly number[]): void {
+    const { name, kept, port } = this.deps;
+    const { joinIndex } = this;
+    port.send(to, { type: 'transfer-kept', ...name, joinIndex, form: kept.form, numbers });
+  }
+
+  private isMyStream(from: GroupMember, joinIndex: number): boolean {
+    const { primary } = this.configuration;
+    if (this.joinIndex === 0 || joinIndex !== this.joinIndex || this.isBroken) return false;
+    return primary !== undefined && sameMember(primary, from);
+  }
+
+  private applyThrough(state: PartitionState, index: number): void {
+    this.applier ??= applierTo(state.store, this.deps.folds, this.awaited);
+    const segments = this.awaited.size + state.store.table.count;
+    applyThrough(state, index, this.applier);
+    if (this.joinIndex > 0 && this.awaited.size + state.store.table.count < segments)
+      this.deps.memory.resync.onNeedChanged();
+    state.log.dropThrough(state.appliedIndex);
+  }
+
+  private taken(taken: Pick<TransferTaken, 'joinIndex' | 'number' | 'index'>): TransferTaken {
+    const digest = taken.number === 0 ? this.digest() : 0;
+    return { type: 'transfer-taken', ...this.deps.name, ...taken, digest };
+  }
+
+  /** Computes the digest over all sealed segments received. With many segments, that costs more than installing one. */
+  private digest(): number {
+    const { folds } = this.deps;
+    return digestOfListings(folds?.listings() ?? this.current?.store.sealedListings() ?? []);
+  }
+
+  private acknowledge(primary: GroupMember, index: number): void {
+    if (index === this.matched) this.reportedFlushed = this.current?.log.journal?.flushedIndex ?? -1;
+    this.reply(primary, this.configuration, 'matched', index);
+  }
+
+  private reply(
+    { nodeId: to }: GroupMember,
+    { epoch, joinIndex }: Pick<Append, 'epoch' | 'joinIndex'>,
+    status: AppendReply['status'],
+    index: number,
+  ): void {
+    const { current } = this;
+    const { name, port } = this.deps;
+    const appliedIndex = current?.appliedIndex ?? 0;
+    const isGranted = status === 'matched' && current !== undefined;
+    const freeBytes = isGranted ? this.grant.renew(current.log, index, this.askedBytes) : 0;
+    if (isGranted) this.askedBytes = 0;
+    const journal = current?.log.journal;
+    const { group, position } = name;
+    const { pressure } = this;
+    this.reportedPressure = pressure;
+    port.send(to, {
+      type: 'append-reply',
+      group,
+      position,
+      status,
+      epoch,
+      joinIndex,
+      index,
+      appliedIndex,
+      freeBytes,
+      pressure,
+      flushedIndex: isGranted && journal?.reportsFlushes === true ? Math.min(index, journal.flushedIndex) : undefined,
+    });
+  }
+
+  /** This node's memory pressure, as reported to the primary. */
+  private get pressure(): Pressure {
+    const { folds, memory } = this.deps;
+    if (!this.isComplete) return memory.resync.pressureOf(this);
+    if (!memory.isShort) return 'none';
+    const coldestAt = this.current?.store.table.coldest?.rank ?? Infinity;
+    return folds === undefined ? memory.pressure : memory.pressureFor(folds.heldBytes, folds.isInHighest, coldestAt);
+  }
+}
+
+/**
+ * Returns whether a frame cut at `index` can be installed now: all entries up to it have arrived, and none after it is
+ * applied.
+ */
+function isInOrder(state: PartitionState | undefined, index: number): state is PartitionState {
+  return state !== undefined && state.appliedIndex <= index && index <= state.log.lastIndex;
+}
+
+/**
+ * Returns whether the log has the entry that precedes those of `append`. Applied entries are identical on all members.
+ */
+function isMatched({ log, appliedIndex }: PartitionState, { prevIndex, prevEpoch }: Append): boolean {
+  if (prevIndex <= appliedIndex) return true;
+  return prevIndex <= log.lastIndex && log.epochAt(prevIndex) === prevEpoch;
+}
+
+/** Appends the new entries, dropping a conflicting uncommitted suffix. */
+function takeEntries(log: PartitionLog, { entries }: Append, appliedIndex: number): void {
+  if (entries[0]?.index === log.lastIndex + 1) return log.appendCopies(entries);
+  for (const [i, entry] of entries.entries()) {
+    if (entry.index <= appliedIndex) continue;
+    if (entry.index <= log.lastIndex) {
+      if (log.epochAt(entry.index) === entry.epoch) continue;
+      log.truncateFrom(entry.index);
+    }
+    log.appendCopies(entries.slice(i));
+    return;
+  }
+}
+
+/**
+ * The memory that a partition's member has granted to its primary, which may send entries of that cost without asking
+ * (entry-codec.ts). A grant is a point on the log's cumulative cost scale, reported relative to an acknowledged index.
+ * It is never revoked during its epoch, because the primary may be using it at that moment. In a new epoch, another
+ * primary may resend entries that the previous one was granted memory for but did not deliver to every member. A grant
+ * therefore outlives its epoch until it is renewed, and may shrink only then.
+ */
+class MemoryGrant {
+  private readonly memory: NodeMemory;
+  /** The cumulative log cost up to which entries may be sent. */
+  private limit = 0;
+  private mayShrink = true;
+  /** `NodeMemory.lowerings` at the last renewal. A grant from a higher limit could fill the node by itself. */
+  private lowerings = 0;
+
+  constructor(memory: NodeMemory) {
+    this.memory = memory;
+  }
+
+  /** Returns the unused part of the grant. */
+  outstanding(log: PartitionLog): number {
+    if (this.lowerings !== this.memory.lowerings) return 0;
+    return Math.max(0, this.limit - log.costAt(log.lastIndex));
+  }
+
+  onNewEpoch(): void {
+    this.mayShrink = true;
+  }
+
+  /**
+   * Renews the grant and returns what the entries after `index` may cost.
+   * @param askedBytes The amount that the primary needs in one piece, if that exceeds its usual grant.
+   */
+  renew(log: PartitionLog, index: number, askedBytes: number): number {
+    if (!this.memory.isLimited) return Number.MAX_SAFE_INTEGER;
+    const outstanding = this.outstanding(log);
+    const granted = this.memory.grantableBytes(askedBytes, outstanding);
+    this.limit = log.costAt(log.lastIndex) + (this.mayShrink ? granted : Math.max(granted, outstanding));
+    this.mayShrink = false;
+    this.lowerings = this.memory.lowerings;
+    return Math.max(0, Math.floor(this.limit - log.costAt(index)));
+  }
+}

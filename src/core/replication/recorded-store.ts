@@ -1,0 +1,435 @@
+/**
+ * A partition as its primary modifies it: the segment store that executes requests, and behind it the recorder that
+ * logs the changes. Uncommitted changes can be rolled back.
+ */
+import { assert } from '../../base/assert.js';
+import type { BufferPool } from '../../base/buffer-pool.js';
+import { LIMITS } from '../../base/limits.js';
+import { ValuePacker } from '../compression/value-packer.js';
+import { decodeHeadValue } from '../store/segments/fragments.js';
+import { type Location, offsetOf, segmentOf, STANDARD_LAYOUT } from '../store/segments/layout.js';
+import type { LocationCommands, RemoveReason } from '../store/segments/location-commands.js';
+import type { PartitionStore } from '../store/segments/partition-store.js';
+import { isNumbered, RECORD_FRAGMENT, RECORD_HEAD, RecordRefs, RecordView } from '../store/segments/record.js';
+import { type Head, segmentCharge } from '../store/segments/segment.js';
+import { SegmentStore } from '../store/segments/segment-store.js';
+import {
+  type EntryHeader,
+  type EntryVisitor,
+  EntryWriter,
+  headerOf,
+  INDEX_ENTRY_BYTES,
+  LOG_ENTRY_BYTES,
+  visitEntry,
+} from './codecs/entry-codec.js';
+import { changeBytes, changeCost, type NoteChange, type Notes } from './notes.js';
+import type { PartitionState } from './partition-state.js';
+
+interface RecordedStoreOptions {
+  readonly maxKeyBytes?: number | undefined;
+  readonly packer?: ValuePacker | undefined;
+}
+
+export class RecordedStore {
+  readonly segments: SegmentStore;
+  private readonly state: PartitionState;
+  readonly recorder: EntryRecorder;
+  /** The notes after the newest entry. Those of `state` follow only when an entry commits, so they need no rollback. */
+  readonly notes: Notes;
+
+  /**
+   * @param state It must be applied to the end of its log.
+   * @param options As for SegmentStore. maxKeyBytes is for layouts with small segments.
+   */
+  constructor(
+    state: PartitionState,
+    { maxKeyBytes = LIMITS.maxKeyBytes, packer = new ValuePacker() }: RecordedStoreOptions = {},
+  ) {
+    const { store, header } = state;
+    this.state = state;
+    this.notes = state.notes.fork();
+    store.checksBytes = true;
+    this.recorder = new EntryRecorder(store, () => this.header(), LIMITS.maxEntryBytes, state.log.buffers);
+    this.segments = new SegmentStore({
+      hash: store.hash,
+      partition: store,
+      maxKeyBytes,
+      packer,
+      cleansAtRest: true,
+      state: { ...header, clockMs: header.timeMs },
+      intercept: () => this.recorder,
+    });
+  }
+
+  /** Returns the header from which a new primary would continue after the newest entry. */
+  header(): EntryHeader {
+    return headerOf(this.segments);
+  }
+
+  /**
+   * Records the changes of `work` as one entry, which members receive atomically. Cleaning, which would make the entry
+   * large, is deferred to the next change.
+   */
+  inOneStep<Result>(work: () => Result): Result {
+    this.recorder.isWhole = true;
+    this.segments.leavesCleaning = true;
+    try {
+      return work();
+    } finally {
+      this.recorder.isWhole = false;
+      this.segments.leavesCleaning = false;
+    }
+  }
+
+  /**
+   * Rolls back all entries after the commit index, newest first. All changes must already be in entries. The segment
+   * store must not be used afterwards.
+   */
+  takeBack(): void {
+    this.state.notes.dropFork();
+    const { log, store, appliedIndex } = this.state;
+    for (let index = log.lastIndex; index > appliedIndex; index--) undoEntry(store, log.get(index).bytes);
+  }
+}
+
+assert(LIMITS.maxEntryBytes >= 2 * STANDARD_LAYOUT.largestBytes, 'a whole segment fits an entry beside other commands');
+
+const NO_PIECES: readonly Uint8Array[] = [];
+const NO_NUMBERS: readonly number[] = [];
+/** The maximum size of the four mandatory varints of a header. */
+const MAX_HEADER_BYTES = 32;
+/** The size of a record in a `lose`: its tag, its location, and a size of 0. */
+const LOST_RECORD_BYTES = 9;
+
+/**
+ * Sits between a primary's request execution and its store (`SegmentStoreOptions.intercept`). It applies every location
+ * command immediately, and records it for the log entry that the other members will apply.
+ *
+ * Changes share an entry until a caller takes it. No two of them write the same key in one entry, since a value's
+ * version is the index of its entry. The changes of one atomic step may, because the intermediate values are never
+ * visible.
+ *
+ * A release only begins here: the number becomes free when every member has applied it (I9,
+ * `PartitionStore.finishRelease`). A segment is sealed into the stripe with its own number.
+ */
+export class EntryRecorder implements LocationCommands {
+  private readonly store: PartitionStore;
+  private readonly headerNow: () => EntryHeader;
+  private readonly maxBytes: number;
+  private readonly writer: EntryWriter;
+  private readonly adopted = new RecordRefs();
+  private readonly record = new RecordView();
+  private pieces: Uint8Array[] = [];
+  private changedTags: number[] = [];
+  private releasedNumbers: number[] = [];
+  /** The changes to notes that are not yet in an entry, and their size. */
+  private notes: NoteChange[] | undefined;
+  private noteBytes = 0;
+  /** The memory that members may need for the commands so far, in addition to their bytes (entry-codec.ts). */
+  private openCost = 0;
+  /** Whether splitting is forbidden, because the current changes must form one entry. */
+  isWhole = false;
+  /**
+   * Prevents a cut between the opening of a segment and its first record, which would leave an empty segment if the
+   * rest were lost.
+   */
+  private justOpened = false;
+
+  /**
+   * @param headerNow Returns the counters of the executing store. It is called each time an entry is closed, so that
+   *   every entry's counters are exact.
+   * @param maxBytes Overrides the entry size limit, for tests.
+   */
+  constructor(
+    store: PartitionStore,
+    headerNow: () => EntryHeader,
+    maxBytes: number = LIMITS.maxEntryBytes,
+    buffers?: BufferPool,
+  ) {
+    this.writer = new EntryWriter(buffers);
+    this.store = store;
+    this.headerNow = headerNow;
+    this.maxBytes = maxBytes;
+  }
+
+  /** The bytes of the commands that are not yet in an entry. */
+  get openBytes(): number {
+    return this.writer.length + this.noteBytes;
+  }
+
+  /** The memory that the open commands may cost a member, as `costOfEntry` will compute for their entry. */
+  get costBytes(): number {
+    const bytes = this.openBytes;
+    return bytes === 0 ? 0 : bytes + MAX_HEADER_BYTES + LOG_ENTRY_BYTES + this.openCost;
+  }
+
+  /** The number of entries closed, by filling up or by `cut`, since the last `takePieces`. */
+  get pieceCount(): number {
+    return this.pieces.length;
+  }
+
+  /** Takes the bytes of the closed entries, which the caller then owns. */
+  takePieces(): readonly Uint8Array[] {
+    if (this.pieces.length === 0) return NO_PIECES;
+    const { pieces } = this;
+    this.pieces = [];
+    return pieces;
+  }
+
+  /**
+   * Takes the tags of the keys whose values have changed since the last call, possibly with duplicates. Moving a record
+   * does not change its value. The caller owns the array.
+   */
+  takeTags(): readonly number[] {
+    if (this.changedTags.length === 0) return NO_NUMBERS;
+    const tags = this.changedTags;
+    this.changedTags = [];
+    return tags;
+  }
+
+  /** Takes the numbers of the segments whose release has begun since the last call. The caller owns the array. */
+  takeReleased(): readonly number[] {
+    if (this.releasedNumbers.length === 0) return NO_NUMBERS;
+    const numbers = this.releasedNumbers;
+    this.releasedNumbers = [];
+    return numbers;
+  }
+
+  /**
+   * Takes all changes since the last call as the bytes of one entry, or of several if there are many. The caller owns
+   * them.
+   */
+  takeEntry(): readonly Uint8Array[] {
+    this.cut();
+    return this.takePieces();
+  }
+
+  /** Closes the current entry, so that later commands go into a new one. */
+  cut(): void {
+    if (this.openBytes === 0) return;
+    const { notes } = this;
+    this.pieces.push(this.writer.finish(notes === undefined ? this.headerNow() : { ...this.headerNow(), notes }));
+    this.notes = undefined;
+    this.noteBytes = this.openCost = 0;
+  }
+
+  note(change: NoteChange): void {
+    (this.notes ??= []).push(change);
+    this.noteBytes += changeBytes(change);
+    this.openCost += changeCost(change);
+  }
+
+  /** Records the changes of `work` in one entry, so that members get them atomically, like a transaction. */
+  together(bytes: number, work: () => void): void {
+    if (!this.isWhole) this.makeSpace(bytes);
+    this.writer.reserve(bytes);
+    if (this.isWhole) return work();
+    this.isWhole = true;
+    try {
+      work();
+    } finally {
+      this.isWhole = false;
+    }
+  }
+
+  open(segment: number, head: Head): void {
+    this.makeSpace(0);
+    this.store.open(segment, head);
+    this.writer.open(segment, head);
+    this.openCost += segmentCharge(this.store.table.layout.sizeBytes(segment));
+    this.justOpened = true;
+  }
+
+  put(to: Location, tag: number, supersedes: RecordRefs): void {
+    const { record } = this;
+    this.store.readAt(to, record);
+    this.makeSpace(record.sizeBytes);
+    const headless = record.kind === RECORD_HEAD ? this.store.headless.list() : [];
+    this.store.put(to, tag, supersedes);
+    this.adopted.clear();
+    for (const fragment of headless) {
+      if (this.store.headless.has(fragment.location)) continue;
+      this.adopted.add(fragment.tag, fragment.location, fragment.sizeBytes);
+    }
+    this.writer.put(to, tag, supersedes, this.bytesAt(to, record.sizeBytes), this.adopted);
+    this.openCost += INDEX_ENTRY_BYTES;
+    if (!isNumbered(record.kind)) this.changedTags.push(tag);
+  }
+
+  move(to: Location, from: Location, tag: number, sizeBytes: number): void {
+    this.makeSpace(sizeBytes);
+    this.store.move(to, from, tag, sizeBytes);
+    this.writer.move(to, from, tag, this.bytesAt(to, sizeBytes));
+  }
+
+  remove(records: RecordRefs, reason: RemoveReason): void {
+    if (records.count === 0) return;
+    this.makeSpace(0);
+    const fragmentsOf = this.store.headless.get(records.location(0))?.version ?? 0;
+    if (fragmentsOf === 0) this.changedTags.push(this.keyTagOf(records));
+    this.store.remove(records);
+    this.writer.remove(records, reason, fragmentsOf);
+  }
+
+  seal(number: number): void {
+    this.makeSpace(0);
+    this.store.seal(number, number);
+    const { length, checksum, serial } = this.store.table.get(number);
+    this.writer.seal(number, length, checksum, serial);
+  }
+
+  release(number: number): void {
+    const segment = this.store.table.get(number);
+    this.makeSpace(segment.length);
+    this.store.beginRelease(number);
+    this.releasedNumbers.push(number);
+    this.writer.release(number, segment.checksum, segment.bytes.subarray(0, segment.length));
+  }
+
+  lose(number: number, records: RecordRefs): void {
+    const { checksum } = this.store.table.get(number);
+    this.makeSpace(records.count * LOST_RECORD_BYTES);
+    const liveBytes = this.store.beginLoss(number, records);
+    this.releasedNumbers.push(number);
+    this.writer.lose(number, checksum, liveBytes, records);
+    for (let i = 0; i < records.count; i++) this.changedTags.push(records.tag(i));
+  }
+
+  /**
+   * Returns the key tag of the value that is removed with these records. The first record is the value's own, or a
+   * fragment that is removed ahead of it.
+   */
+  private keyTagOf(records: RecordRefs): number {
+    const { record } = this;
+    this.store.readAt(records.location(0), record);
+    if (!isNumbered(record.kind)) return records.tag(0);
+    return this.store.hash.keyTag(record.bytes, record.keyStart, record.keyEnd);
+  }
+
+  private bytesAt(location: Location, sizeBytes: number): Uint8Array {
+    const at = offsetOf(location);
+    return this.store.table.get(segmentOf(location)).bytes.subarray(at, at + sizeBytes);
+  }
+
+  /** Called before each command, because the header of a cut reflects the commands before it. */
+  private makeSpace(recordBytes: number): void {
+    const mayCut = this.writer.length > 0 && !this.justOpened && !this.isWhole;
+    if (mayCut && this.writer.length + recordBytes > this.maxBytes) this.cut();
+    this.justOpened = false;
+  }
+}
+
+interface Ref {
+  readonly tag: number;
+  readonly location: Location;
+  readonly sizeBytes: number;
+}
+
+/**
+ * Rolls back an entry, restoring the store byte for byte. It is used when an acting primary becomes a replica after
+ * applying entries that were never committed. Entries must be rolled back in reverse order.
+ *
+ * A segment sealed by an uncommitted entry is not folded, and one released by it is not freed, so all needed bytes are
+ * in the store or in the entry.
+ * @throws MalformedBytes before anything has changed.
+ */
+export function undoEntry(store: PartitionStore, bytes: Uint8Array): void {
+  const inverses: (() => void)[] = [];
+  visitEntry(bytes, new Inverter(store, inverses));
+  for (const inverse of inverses.reverse()) inverse();
+  store.nothingDueBeforeMs = 0;
+}
+
+/** Collects the inverse of each command. */
+class Inverter implements EntryVisitor {
+  private readonly store: PartitionStore;
+  private readonly inverses: (() => void)[];
+
+  constructor(store: PartitionStore, inverses: (() => void)[]) {
+    this.store = store;
+    this.inverses = inverses;
+  }
+
+  open(segment: number): void {
+    this.inverses.push(() => this.store.table.undoOpen(segment));
+  }
+
+  put(to: Location, tag: number, supersedes: RecordRefs, record: Uint8Array, adopted: RecordRefs): void {
+    const ended = listOf(supersedes);
+    const fragments = listOf(adopted);
+    const view = new RecordView();
+    view.read(record, 0);
+    const version = view.kind === RECORD_HEAD ? decodeHeadValue(view).version : 0;
+    this.inverses.push(() => {
+      this.store.index.remove(tag, to);
+      for (const ref of ended) this.revive(ref);
+      for (const fragment of fragments) this.store.headless.add({ ...fragment, version });
+      if (view.kind === RECORD_FRAGMENT) this.store.headless.forget(to);
+      this.takeBack(to, view.sizeBytes);
+    });
+  }
+
+  move(to: Location, from: Location, tag: number, record: Uint8Array): void {
+    const sizeBytes = record.length;
+    this.inverses.push(() => {
+      this.store.index.replace(tag, to, from);
+      this.store.table.setLive(from, sizeBytes);
+      this.mayBeDue(from);
+      this.store.headless.moved(to, from);
+      this.takeBack(to, sizeBytes);
+    });
+  }
+
+  remove(records: RecordRefs, _reason: string, fragmentsOf: number): void {
+    const ended = listOf(records);
+    this.inverses.push(() => {
+      for (const ref of ended) {
+        this.revive(ref);
+        if (fragmentsOf > 0) this.store.headless.add({ ...ref, version: fragmentsOf });
+      }
+    });
+  }
+
+  seal(segment: number): void {
+    this.inverses.push(() => this.store.table.undoSeal(segment));
+  }
+
+  release(segment: number): void {
+    this.inverses.push(() => this.store.table.undoRelease(segment));
+  }
+
+  lose(segment: number, _checksum: number, liveBytes: number, records: RecordRefs): void {
+    const lost = listOf(records);
+    this.inverses.push(() => {
+      this.store.table.undoLoss(segment, liveBytes);
+      for (const { tag, location } of lost) this.store.index.insert(tag, location);
+    });
+  }
+
+  /** Undoes the write of the record at `to`, which is the last of its segment. */
+  private takeBack(to: Location, sizeBytes: number): void {
+    const { table } = this.store;
+    table.setDead(to, sizeBytes);
+    assert(table.get(segmentOf(to)).length === offsetOf(to) + sizeBytes, 'records are undone in reverse order');
+    this.store.rewind(segmentOf(to), offsetOf(to));
+  }
+
+  private revive({ tag, location, sizeBytes }: Ref): void {
+    this.store.index.insert(tag, location);
+    this.store.table.setLive(location, sizeBytes);
+    this.mayBeDue(location);
+  }
+
+  /** The record's expiry is unknown here, but a segment's soonest expiry is allowed to be too early. */
+  private mayBeDue(location: Location): void {
+    this.store.table.get(segmentOf(location)).soonestExpiryMs = 0;
+  }
+}
+
+function listOf(refs: RecordRefs): Ref[] {
+  return Array.from({ length: refs.count }, (_, i) => ({
+    tag: refs.tag(i),
+    location: refs.location(i),
+    sizeBytes: refs.sizeBytes(i),
+  }));
+}

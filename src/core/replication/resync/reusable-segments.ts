@@ -1,0 +1,244 @@
+/**
+ * The data that a learner has retained of a partition from before its resync, so that it need not be sent again (I12).
+ * Only bytes are reused: the set of segments and their live records always come from the primary.
+ *
+ * A data holder has raw segments (SegmentCandidates), and a parity holder has folded ones (ReusableShards). Both
+ * identify a segment by number and checksum. Numbers are reused while a node is down, so a number alone means nothing.
+ * A sealed segment never changes, so the same checksum means the same bytes, regardless of which node sealed them and
+ * of whether that was ever committed.
+ */
+import { hashBytes } from '../../store/segments/byte-hash.js';
+import { PAGE_BYTES } from '../../store/segments/layout.js';
+import type { PartitionStore } from '../../store/segments/partition-store.js';
+import type { SlabPool } from '../../store/segments/slab-pool.js';
+import type { SegmentListing, TransferFacts, TransferReleased } from '../messages.js';
+import type { ParityShards } from '../parity-shards.js';
+
+export interface ReusableSegments {
+  readonly form: 'raw' | 'folded';
+  /**
+   * Receives the primary's list of sealed segments at the start of a stream. `decide` is called once with those that
+   * are present locally, either immediately or when the lists of the group's other partitions have arrived. All other
+   * retained data is dropped.
+   */
+  onList(listed: readonly SegmentListing[], decide: (numbers: readonly number[]) => void): void;
+  /**
+   * Gives up retained data. Before the decision, when waiting is too costly, it decides immediately and keeps nothing.
+   * After the decision, when memory is short, it drops what it can without losing what has been installed.
+   */
+  giveUp(): void;
+  /**
+   * Installs a segment that was decided to be present. Returns false if it turns out not to match, in which case it is
+   * not offered again.
+   */
+  restore(store: PartitionStore, message: TransferFacts): boolean;
+}
+
+interface Heard {
+  readonly listed: ReadonlyMap<number, number>;
+  readonly decide: (numbers: readonly number[]) => void;
+}
+
+/**
+ * The parity shards that a parity holder has retained from before it left its group, or from an aborted resync (I12). A
+ * shard mixes all positions, so it can be kept only as a whole, and only if every segment that it records is still
+ * sealed on its primary. Nothing is therefore decided or applied until all k lists of this attempt have arrived. All
+ * other shards are then dropped.
+ *
+ * GroupRoles owns it, and each receiver gets a view for its partition.
+ */
+export class ReusableShards {
+  private readonly shards: ParityShards;
+  private readonly k: number;
+  /** The segment lists received in this attempt, by position. */
+  private readonly heard = new Map<number, Heard>();
+  private undecided = false;
+
+  /** @param k The number of data positions in the group. */
+  constructor(shards: ParityShards, k: number) {
+    this.shards = shards;
+    this.k = k;
+  }
+
+  /** Starts a new resync attempt. */
+  begin(): void {
+    this.heard.clear();
+    this.undecided = this.shards.count > 0;
+  }
+
+  at(position: number): ReusableSegments {
+    return {
+      form: 'folded',
+      onList: (listed, decide) => this.onList(position, listed, decide),
+      giveUp: () => this.giveUp(),
+      restore: (store, message) => this.restore(position, store, message),
+    };
+  }
+
+  /** Unfolds a segment that would otherwise cost its shard. It does nothing once the position's list has arrived. */
+  onReleased({ position, number, checksum, bytes }: TransferReleased): void {
+    if (!this.undecided || this.heard.has(position) || !this.shards.has(position, number, checksum)) return;
+    if (bytes.length % 4 === 0 && hashBytes(bytes, bytes.length, 0) === checksum)
+      this.shards.unfold(position, number, bytes, checksum);
+  }
+
+  private onList(
+    position: number,
+    listed: readonly SegmentListing[],
+    decide: (numbers: readonly number[]) => void,
+  ): void {
+    if (!this.undecided) return decide([]);
+    this.heard.set(position, { listed: new Map(listed.map(({ number, checksum }) => [number, checksum])), decide });
+    if (this.heard.size === this.k) this.decide();
+  }
+
+  private decide(): void {
+    const { heard, shards } = this;
+    this.undecided = false;
+    shards.keepOnly((position, { number, checksum }) => heard.get(position)?.listed.get(number) === checksum);
+    for (const [position, { decide }] of heard) decide(shards.listings(position).map(({ number }) => number));
+  }
+
+  /**
+   * Does nothing once the decision has been made. By then the kept segments and those received since, of any position,
+   * are mixed in the same shards, and each is needed for the rest of the transfer.
+   */
+  private giveUp(): void {
+    if (!this.undecided) return;
+    this.undecided = false;
+    this.shards.clear();
+    for (const { decide } of this.heard.values()) decide([]);
+  }
+
+  private restore(
+    position: number,
+    store: PartitionStore,
+    { facts, length, records, lineSums }: TransferFacts,
+  ): boolean {
+    if (!this.shards.has(position, facts.number, facts.checksum)) return false;
+    return store.restoreFolded(facts, length, records, lineSums);
+  }
+}
+
+export interface KeptSegment {
+  readonly number: number;
+  readonly serial: number;
+  readonly checksum: number;
+  /** The bytes up to the segment's length. */
+  readonly bytes: Uint8Array;
+}
+
+interface Candidate extends KeptSegment {
+  readonly heldBytes: number;
+  readonly unpin: () => void;
+}
+
+/**
+ * The raw sealed segments that a data holder has retained from before it left its group, or from an aborted resync.
+ * Their memory is pinned in the pool, where it is accounted for. GroupRoles owns this object.
+ *
+ * Retained bytes are verified against their checksum before use. The serial and length, which arrive with the other
+ * facts, must match too. A reused number would thus need the same checksum by accident, at the same position in the
+ * order of segment openings.
+ */
+export class SegmentCandidates implements ReusableSegments {
+  readonly form = 'raw';
+  private readonly candidates = new Map<number, Candidate>();
+  /** The segments that turned out to be wrong when they were used. */
+  private readonly refused = new Set<number>();
+  private bytesTotal = 0;
+
+  /** The memory held for the retained segments. */
+  get heldBytes(): number {
+    return this.bytesTotal;
+  }
+
+  /** Retains the sealed raw segments of a store that is about to be discarded, or only those in one state. */
+  keep(store: PartitionStore, only?: 'releasing'): void {
+    for (const segment of store.table.all()) {
+      const { number, state, isRaw, serial, checksum, length, heldBytes } = segment;
+      if (state === 'open' || state !== (only ?? state) || !isRaw || length === 0 || this.refused.has(number)) continue;
+      this.drop(number);
+      const bytes = segment.bytes.subarray(0, length);
+      this.candidates.set(number, { number, serial, checksum, bytes, heldBytes, unpin: segment.pin() });
+      this.bytesTotal += heldBytes;
+    }
+  }
+
+  /** Retains a copy of a segment that was read from disk. */
+  add(segment: KeptSegment, pool: SlabPool): void {
+    let heldBytes = PAGE_BYTES;
+    while (heldBytes < segment.bytes.length) heldBytes *= 2;
+    const block = pool.allocate(heldBytes);
+    const bytes = block.bytes.subarray(0, segment.bytes.length);
+    bytes.set(segment.bytes);
+    pool.pin(block);
+    pool.free(block);
+    this.candidates.set(segment.number, { ...segment, bytes, heldBytes, unpin: () => pool.unpin(block) });
+    this.bytesTotal += heldBytes;
+  }
+
+  /** Returns all retained segments. They are borrowed. */
+  all(): readonly KeptSegment[] {
+    return [...this.candidates.values()];
+  }
+
+  /** Returns a retained segment's checksum and bytes. The bytes are borrowed. */
+  find(number: number): Pick<Candidate, 'checksum' | 'bytes'> | undefined {
+    const candidate = this.candidates.get(number);
+    return candidate && { checksum: candidate.checksum, bytes: candidate.bytes };
+  }
+
+  onList(listed: readonly SegmentListing[], decide: (numbers: readonly number[]) => void): void {
+    const checksums = new Map(listed.map(({ number, checksum }) => [number, checksum]));
+    for (const [number, { checksum }] of [...this.candidates]) {
+      if (checksums.get(number) !== checksum) this.drop(number);
+    }
+    decide([...this.candidates.keys()].sort((a, b) => a - b));
+  }
+
+  giveUp(): void {
+    for (const number of [...this.candidates.keys()]) this.drop(number);
+  }
+
+  /**
+   * Like `giveUp`, but also forgets which segments were rejected, because future data belongs to another
+   * lossGeneration.
+   */
+  clear(): void {
+    this.giveUp();
+    this.refused.clear();
+  }
+
+  restore(store: PartitionStore, { facts, length }: TransferFacts): boolean {
+    const { number, serial, checksum } = facts;
+    const candidate = this.candidates.get(number);
+    if (candidate === undefined) return false;
+    const { bytes } = candidate;
+    const isSame = candidate.serial === serial && candidate.checksum === checksum && bytes.length === length;
+    const isRight =
+      isSame && hashBytes(bytes, length, 0) === checksum && store.restoreSegment({ ...facts, bytes }, true);
+    if (!isRight) this.refused.add(number);
+    this.drop(number);
+    return isRight;
+  }
+
+  /** Gives a segment of a retained store its bytes back, if it lacks them. Returns whether it has them now. */
+  tryRefill(store: PartitionStore, { number, checksum }: SegmentListing): boolean {
+    const { isRaw, length } = store.table.get(number);
+    if (isRaw) return true;
+    const bytes = this.candidates.get(number)?.bytes;
+    if (bytes?.length !== length || hashBytes(bytes, length, 0) !== checksum) return false;
+    store.restoreBytes(number, bytes);
+    this.drop(number);
+    return true;
+  }
+
+  private drop(number: number): void {
+    const candidate = this.candidates.get(number);
+    if (candidate === undefined) return;
+    this.candidates.delete(number);
+    this.bytesTotal -= candidate.heldBytes;
+    candidate.unpin();
+  }
+}

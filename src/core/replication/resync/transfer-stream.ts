@@ -1,0 +1,361 @@
+/**
+ * The primary's side of a learner's stream (docs/internals/replication.md, I12). It first sends the list of sealed
+ * segments together with the open ones, cut at one index. Once the learner has reported which segments it retains, it
+ * sends one sealed segment after another between the Appends: first the facts of the retained ones, then the others
+ * with their bytes. A stream is never resumed. If any part may have been lost, the learner rejoins under a new
+ * joinIndex and gets a new stream, in which the segments that it has installed count as retained.
+ *
+ * A frame is cut from the newest state, at the last index, and is held until that index is committed. It is sent after
+ * all entries up to its index and before any Append with a larger commit index. The learner can therefore apply its log
+ * exactly to that index and then install the frame.
+ */
+import { LIMITS } from '../../../base/limits.js';
+import type { GroupMember, PartitionName } from '../../cluster/map/cluster-map.js';
+import type { PartitionStore } from '../../store/segments/partition-store.js';
+import type { Segment } from '../../store/segments/segment.js';
+import { copyOfSegment, factsOf, imageOf, type SegmentImage } from '../../store/segments/segment-table.js';
+import { encodeHeader, type EntryHeader } from '../codecs/entry-codec.js';
+import { digestOfListings } from '../codecs/transfer-codec.js';
+import type {
+  TransferBegin,
+  TransferFacts,
+  TransferKept,
+  TransferSegment,
+  TransferTaken,
+  TransferVerify,
+} from '../messages.js';
+import type { PartitionLog } from '../partition-log.js';
+import type { StreamFlow } from './transfer-pace.js';
+
+export type TransferMessage = TransferBegin | TransferSegment | TransferFacts | TransferVerify;
+
+/**
+ * The delay after which a silent learner is probed. Its replies use another connection and may be lost while this one
+ * is intact.
+ */
+const PROBE_MS = 200;
+/** The number of segments without local bytes whose rebuild is requested at a time. */
+const REBUILDS_AHEAD = 8;
+
+interface Listed {
+  readonly number: number;
+  readonly serial: number;
+  readonly length: number;
+}
+
+interface Cut {
+  /** The send time, or undefined while the cut waits for its index to be committed. */
+  sentAtMs: number | undefined;
+  readonly length: number;
+  readonly isKept: boolean;
+  readonly unpin: () => void;
+}
+
+export class TransferStream {
+  readonly joinIndex: number;
+  /** While it is set, no segment is cut whose bytes the learner lacks. */
+  isPaused = false;
+  private readonly name: PartitionName;
+  private state: 'opening' | 'sending' | 'verifying' | 'complete' | 'broken' = 'opening';
+  /** The frames that are cut but not sent, in ascending index order; at most maxTransferSegments + 1. */
+  private held: TransferMessage[] = [];
+  /**
+   * The segments that were sealed when the stream began and are not cut yet. A number may be reused meanwhile, but a
+   * serial is not.
+   */
+  private remaining: Listed[] = [];
+  /** The segments that the learner already has. Undefined until it has reported them; nothing is cut before then. */
+  private kept: { readonly form: TransferKept['form']; readonly numbers: ReadonlySet<number> } | undefined;
+  /** The segments that are cut but not yet confirmed by the learner, by number. Their bytes stay pinned until then. */
+  private readonly untaken = new Map<number, Cut>();
+  private readonly flow: StreamFlow;
+  private totalBytes = 0;
+  private doneBytes = 0;
+  private keptBytes = 0;
+  /**
+   * The outstanding completeness check, during which nothing is cut. The digest is the expected reply if everything has
+   * been sent.
+   */
+  private question: { readonly index: number; readonly digest: number } | undefined;
+  /** The highest index at which a frame was cut. */
+  private lastCut = 0;
+  /** The last time that something was sent or received. */
+  private activeAtMs = -Infinity;
+
+  /** @param flow The stream's flow, which it releases when it breaks. */
+  constructor(name: PartitionName, joinIndex: number, flow: StreamFlow) {
+    this.name = name;
+    this.joinIndex = joinIndex;
+    this.flow = flow;
+  }
+
+  get isBroken(): boolean {
+    return this.state === 'broken';
+  }
+
+  /** Whether the stream has begun. Entries are sent from the index of its start on. */
+  get hasBegun(): boolean {
+    return this.state !== 'opening' && this.state !== 'broken';
+  }
+
+  /** Whether the start of the stream has been sent, so that Appends may follow. */
+  get isBegunAtLearner(): boolean {
+    return this.hasBegun && this.held[0]?.type !== 'transfer-begin';
+  }
+
+  /** The bytes of the unsent copies of open segments. Sealed segments are pinned in place instead. */
+  get heldBytes(): number {
+    let bytes = 0;
+    for (const message of this.held) {
+      if (message.type === 'transfer-begin') for (const { bytes: open } of message.open) bytes += open.length;
+    }
+    return bytes;
+  }
+
+  /**
+   * Whether the learner holds everything that was cut. Anything that it still lacks is in the log, from `lastCutIndex`
+   * on at the earliest.
+   */
+  get isComplete(): boolean {
+    return this.state === 'complete';
+  }
+
+  get lastCutIndex(): number {
+    return this.lastCut;
+  }
+
+  get progress(): StreamProgress {
+    const { totalBytes, doneBytes, keptBytes } = this;
+    return { totalBytes, doneBytes, keptBytes };
+  }
+
+  /** The largest commit index that the learner may be sent before the next frame has gone out. */
+  get commitLimit(): number {
+    return this.held[0]?.index ?? Infinity;
+  }
+
+  /** Aborts the stream, because the connection is gone, something was lost on it, or the stream is no longer needed. */
+  break(): void {
+    this.state = 'broken';
+    this.flow.end();
+    this.held = [];
+    this.remaining = [];
+    for (const { unpin } of this.untaken.values()) unpin();
+    this.untaken.clear();
+    this.question = undefined;
+  }
+
+  /** Cuts the start of the stream from the newest state, once the learner has accepted the stream. */
+  begin(store: PartitionStore, log: PartitionLog, epoch: number, header: EntryHeader): void {
+    const sealed = store.sealedListings();
+    this.remaining = sealed.map(({ number }) => {
+      const { serial, length } = store.table.get(number);
+      this.totalBytes += length;
+      return { number, serial, length };
+    });
+    this.hold({
+      type: 'transfer-begin',
+      ...this.name,
+      epoch,
+      joinIndex: this.joinIndex,
+      index: log.lastIndex,
+      indexEpoch: log.lastEpoch,
+      header: encodeHeader(header),
+      opened: store.table.opened,
+      sealed,
+      open: openImages(store),
+      headless: store.headless.list(),
+    });
+    this.state = 'sending';
+  }
+
+  /**
+   * Cuts more segments as the learner's window allows, and finally a verification request. Returns the numbers of the
+   * upcoming segments whose bytes are not local and must be rebuilt first.
+   * @param rebuildsAhead Whether there is memory to rebuild segments before the window has space for them.
+   */
+  cut(store: PartitionStore, lastIndex: number, rebuildsAhead: boolean, nowMs: number): readonly number[] {
+    const isSilent = nowMs - this.activeAtMs >= PROBE_MS;
+    if (this.state !== 'sending' && this.state !== 'verifying') return [];
+    if (this.question !== undefined && (!isSilent || this.held.length > 0)) return [];
+    const missing = this.question === undefined ? this.cutSegments(store, lastIndex, rebuildsAhead, nowMs) : [];
+    if (this.held.length > 0) return missing;
+    const hasMoreToSend = this.kept !== undefined && this.remaining.length > 0;
+    // The stream is idle while its next segment is being rebuilt or paced.
+    if (hasMoreToSend && this.untaken.size === 0 && this.question === undefined) return missing;
+    const isAllTaken = this.kept !== undefined && this.remaining.length + this.untaken.size === 0;
+    if (isAllTaken) this.state = 'verifying';
+    if (isAllTaken || isSilent) this.ask(store, lastIndex, nowMs);
+    return missing;
+  }
+
+  /**
+   * Takes the frames that may be sent now.
+   * @param next The index below which all entries have been sent to the learner.
+   */
+  takeReady(commitIndex: number, next: number, nowMs: number): readonly TransferMessage[] {
+    const ready: TransferMessage[] = [];
+    while (this.held[0] !== undefined && this.held[0].index <= commitIndex && this.isBehind(this.held[0], next)) {
+      ready.push(...this.held.splice(0, 1));
+    }
+    if (ready.length > 0) this.activeAtMs = nowMs;
+    for (const message of ready) this.onSent(message, nowMs);
+    return ready;
+  }
+
+  /**
+   * Handles the learner's report of the segments that it retains. The learner repeats it until it has received a
+   * segment.
+   */
+  onKept({ form, numbers }: TransferKept, nowMs: number): void {
+    this.activeAtMs = nowMs;
+    if (this.state !== 'sending' || this.kept !== undefined) return;
+    const known = new Set(numbers);
+    this.kept = { form, numbers: known };
+    // The metadata of kept segments is small and frees memory at the learner, so it is sent first.
+    const isKept = ({ number }: Listed): boolean => known.has(number);
+    this.remaining = [...this.remaining.filter(isKept), ...this.remaining.filter((listed) => !isKept(listed))];
+    // The query was only a keepalive.
+    this.question = undefined;
+  }
+
+  /** Handles the learner's acknowledgement of a segment, or its reply to the verification request. */
+  onTaken({ number, index, digest }: TransferTaken, nowMs: number): void {
+    this.activeAtMs = nowMs;
+    if (number > 0) return this.onTakenIn(number, nowMs);
+    if (this.question?.index !== index) return;
+    const { digest: expected } = this.question;
+    this.question = undefined;
+    for (const taken of [...this.untaken.keys()]) this.onTakenIn(taken, nowMs);
+    if (this.state !== 'verifying') return;
+    // An index determines the state, so a learner with another digest has loaded something incorrectly.
+    if (digest === expected) this.state = 'complete';
+    else this.break();
+  }
+
+  private cutSegments(
+    store: PartitionStore,
+    lastIndex: number,
+    rebuildsAhead: boolean,
+    nowMs: number,
+  ): readonly number[] {
+    const { kept } = this;
+    if (kept === undefined) return [];
+    let at = 0;
+    try {
+      for (; at < this.remaining.length && this.untaken.size < LIMITS.maxTransferSegments; at++) {
+        const listed = this.remaining[at];
+        const segment = listed && this.listedSegment(store, listed);
+        if (listed === undefined) return [];
+        const keptAs = kept.numbers.has(listed.number) ? kept.form : undefined;
+        if (segment === undefined) this.doneBytes += listed.length;
+        else if (this.isPaused && keptAs === undefined) return [];
+        else if (!this.flow.mayCut(nowMs)) break;
+        // The metadata of a segment that is raw at the learner needs no bytes here. That of a folded one includes the
+        // tags of its keys.
+        else if (!segment.isRaw && keptAs !== 'raw') return this.nextMissing(store, at);
+        // A corrupt segment must not reach the learner, which would refuse it repeatedly.
+        else if (keptAs !== 'raw' && !store.isIntact(segment)) return this.nextMissing(store, at);
+        else this.cutOne(store, segment, lastIndex, keptAs);
+      }
+      return rebuildsAhead ? this.nextMissing(store, at) : [];
+    } finally {
+      this.remaining.splice(0, at);
+    }
+  }
+
+  /**
+   * Returns undefined if the segment was released since the stream began, even if its number was reused. The learner
+   * finds that out from the log.
+   */
+  private listedSegment(store: PartitionStore, { number, serial }: Listed): Segment | undefined {
+    const segment = store.table.maybe(number);
+    return segment?.state === 'sealed' && segment.serial === serial ? segment : undefined;
+  }
+
+  private nextMissing(store: PartitionStore, from: number): readonly number[] {
+    const next = this.remaining.slice(from, from + REBUILDS_AHEAD);
+    const isNeeded = ({ number }: Listed): boolean => this.kept?.form !== 'raw' || !this.kept.numbers.has(number);
+    return next
+      .filter((listed) => isNeeded(listed) && this.listedSegment(store, listed)?.isRaw === false)
+      .map(({ number }) => number);
+  }
+
+  /** @param keptAs The form in which the learner already has the segment's bytes. */
+  private cutOne(
+    store: PartitionStore,
+    segment: Segment,
+    index: number,
+    keptAs: TransferKept['form'] | undefined,
+  ): void {
+    const { joinIndex, name } = this;
+    const { number, length } = segment;
+    let linkBytes = segment.live.length;
+    let unpin = (): void => undefined;
+    if (keptAs === undefined) {
+      unpin = segment.pin();
+      const image = imageOf(segment, segment.bytes.subarray(0, length));
+      this.hold({ type: 'transfer-segment', ...name, joinIndex, index, image });
+      linkBytes += length;
+    } else {
+      const records = keptAs === 'folded' ? store.liveRecords(number) : new Int32Array(0);
+      if (keptAs === 'folded' && segment.lineSums === undefined) store.table.noteBytes(segment);
+      const lineSums = keptAs === 'folded' ? segment.lineSums : undefined;
+      const facts = factsOf(segment);
+      this.hold({ type: 'transfer-facts', ...name, joinIndex, index, facts, length, records, lineSums });
+      linkBytes += records.byteLength;
+    }
+    this.untaken.set(number, { sentAtMs: undefined, length, isKept: keptAs !== undefined, unpin });
+    this.flow.onCut(length, linkBytes);
+  }
+
+  private onSent(message: TransferMessage, nowMs: number): void {
+    if (message.type === 'transfer-begin' || message.type === 'transfer-verify') return;
+    const { number } = message.type === 'transfer-segment' ? message.image : message.facts;
+    const cut = this.untaken.get(number);
+    if (cut !== undefined) cut.sentAtMs = nowMs;
+  }
+
+  private onTakenIn(number: number, nowMs: number): void {
+    const cut = this.untaken.get(number);
+    if (cut === undefined) return;
+    this.untaken.delete(number);
+    cut.unpin();
+    this.flow.onTaken(cut.length, cut.sentAtMs ?? nowMs, nowMs);
+    this.doneBytes += cut.length;
+    if (cut.isKept) this.keptBytes += cut.length;
+  }
+
+  private ask(store: PartitionStore, index: number, nowMs: number): void {
+    this.activeAtMs = nowMs;
+    this.question = { index, digest: digestOfListings(store.sealedListings()) };
+    this.hold({ type: 'transfer-verify', ...this.name, joinIndex: this.joinIndex, index });
+  }
+
+  private hold(frame: TransferMessage): void {
+    this.lastCut = frame.index;
+    this.held.push(frame);
+  }
+
+  /** The opening frame needs no preceding entries. Every other frame needs the entries up to its cut. */
+  private isBehind(frame: TransferMessage, next: number): boolean {
+    return frame.type === 'transfer-begin' || frame.index < next;
+  }
+}
+
+export function openImages(store: PartitionStore): readonly SegmentImage[] {
+  return [...store.table.all()].filter(({ state }) => state === 'open').map(copyOfSegment);
+}
+
+/** The progress of a learner's stream, in bytes of the sealed segments that its primary listed. */
+interface StreamProgress {
+  /** The size of all segments that were sealed when the stream began. */
+  readonly totalBytes: number;
+  /** The size of the segments that the learner has by now or that have since been released: kept <= done <= total. */
+  readonly doneBytes: number;
+  /** The size of the segments that the learner already had and was not sent. */
+  readonly keptBytes: number;
+}
+
+/** The progress of one learner, as the primary of one partition sees it. */
+export interface LearnerProgress extends PartitionName, GroupMember, StreamProgress {}

@@ -1,0 +1,179 @@
+/** This module encodes hash changes and field queries for the log of raft mode and for messages between nodes. */
+import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import type { ByteWriter } from '../../../base/byte-writer.js';
+import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
+import { type Collection, collectionNumber, COLLECTIONS } from '../collection.js';
+import type { HashChange, FieldQuery } from '../requests.js';
+import { MAX_48_BITS } from '../segments/record.js';
+import { type Field, hasExpiry } from './fields.js';
+
+/** The kind numbers. They are stored in logs, and must never be changed or reassigned. */
+const CHANGE = { set: 1, 'set-new': 2, remove: 3, increment: 4, add: 5, edit: 6, rename: 7, sweep: 8 } as const;
+/** The prefix of a change to a hash that is followed by the expiry time of each field, or 0. */
+const WITH_EXPIRY = 9;
+const QUESTION = { fields: 1, all: 2, page: 3, any: 4, some: 5 } as const;
+
+/** The prefix byte for a collection other than a hash. The collection's number is added to it. */
+const OF_COLLECTION = 16;
+
+function encodeOf(writer: ByteWriter, { of }: { readonly of?: Collection }): void {
+  if (of !== undefined && of !== 'hash') writer.uint8(OF_COLLECTION + collectionNumber(of));
+}
+
+/**
+ * Decodes the collection prefix. Returns undefined for a hash.
+ * @throws MalformedBytes
+ */
+function decodeOf(reader: ByteReader): Collection | undefined {
+  const number = (reader.peek() ?? 0) - OF_COLLECTION;
+  if (number < 0) return undefined;
+  reader.uint8();
+  const of = COLLECTIONS[number];
+  if (of === undefined || of === 'hash') throw new MalformedBytes(`a collection of unknown kind ${number}`);
+  return of;
+}
+
+export function encodeChange(writer: ByteWriter, change: HashChange): void {
+  encodeOf(writer, change);
+  if (!('fields' in change) || !change.fields.some(hasExpiry)) return encodeChangeOfHash(writer, change);
+  encodeChangeOfHash(writer.uint8(WITH_EXPIRY), change);
+  for (const { expiresAtMs = 0 } of change.fields) writer.varint(expiresAtMs);
+}
+
+function encodeChangeOfHash(writer: ByteWriter, change: HashChange): void {
+  switch (change.type) {
+    case 'sweep':
+      writer.uint8(CHANGE.sweep);
+      return;
+    case 'set':
+      writer.uint8(change.onlyNew === true ? CHANGE['set-new'] : CHANGE.set);
+      return writeFields(writer, change.fields);
+    case 'edit':
+      writeFields(writer.uint8(CHANGE.edit), change.fields);
+      return writeNames(writer, change.names);
+    case 'rename':
+      writer.uint8(CHANGE.rename).lengthAndBytes(change.from);
+      return;
+    case 'remove':
+      writer.uint8(CHANGE.remove);
+      return writeNames(writer, change.names);
+    case 'increment':
+      writer.uint8(CHANGE.increment).lengthAndBytes(change.name).int64(change.delta);
+      return;
+    case 'add':
+      writer.uint8(CHANGE.add).lengthAndBytes(change.name).lengthAndBytes(fromLatin1(change.delta));
+  }
+}
+
+/**
+ * Decodes a change, whose names and values are views of the input.
+ * @throws MalformedBytes
+ */
+export function decodeChange(reader: ByteReader): HashChange {
+  if (reader.peek() === WITH_EXPIRY) return decodeWithExpiry(reader);
+  const of = decodeOf(reader);
+  const change = decodeChangeOfHash(reader);
+  return of === undefined ? change : { ...change, of };
+}
+
+function decodeWithExpiry(reader: ByteReader): HashChange {
+  reader.uint8();
+  const change = decodeChangeOfHash(reader);
+  if (!('fields' in change)) throw new MalformedBytes('a change without fields has expiry times');
+  const fields = change.fields.map((field) => {
+    const expiresAtMs = reader.varint();
+    if (expiresAtMs > MAX_48_BITS) throw new MalformedBytes('the expiry time of a field exceeds 48 bits');
+    return expiresAtMs === 0 ? field : { name: field.name, value: field.value, expiresAtMs };
+  });
+  return { ...change, fields };
+}
+
+function decodeChangeOfHash(reader: ByteReader): HashChange {
+  const kind = reader.uint8();
+  switch (kind) {
+    case CHANGE.set:
+    case CHANGE['set-new']: {
+      const fields = readFields(reader);
+      return kind === CHANGE.set ? { type: 'set', fields } : { type: 'set', fields, onlyNew: true };
+    }
+    case CHANGE.sweep:
+      return { type: 'sweep' };
+    case CHANGE.edit:
+      return { type: 'edit', fields: readFields(reader), names: readNames(reader) };
+    case CHANGE.rename:
+      return { type: 'rename', from: reader.lengthAndBytes() };
+    case CHANGE.remove:
+      return { type: 'remove', names: readNames(reader) };
+    case CHANGE.increment: {
+      const name = reader.lengthAndBytes();
+      return { type: 'increment', name, delta: reader.int64() };
+    }
+    case CHANGE.add: {
+      const name = reader.lengthAndBytes();
+      return { type: 'add', name, delta: toLatin1(reader.lengthAndBytes()) };
+    }
+    default:
+      throw new MalformedBytes(`a change of a hash of unknown kind ${kind}`);
+  }
+}
+
+export function encodeFieldQuery(writer: ByteWriter, question: FieldQuery): void {
+  encodeOf(writer, question);
+  writer.uint8(QUESTION[question.type]);
+  if (question.type === 'fields') writeNames(writer, question.names);
+  if (question.type === 'some') writer.varint(question.at);
+  if (question.type === 'page') writer.varint(question.from).varint(question.limit);
+}
+
+/**
+ * Decodes a field query, whose names are views of the input.
+ * @throws MalformedBytes
+ */
+export function decodeFieldQuery(reader: ByteReader): FieldQuery {
+  const of = decodeOf(reader);
+  const question = decodeQuestionOfHash(reader);
+  return of === undefined ? question : { ...question, of };
+}
+
+function decodeQuestionOfHash(reader: ByteReader): FieldQuery {
+  const kind = reader.uint8();
+  switch (kind) {
+    case QUESTION.fields:
+      return { type: 'fields', names: readNames(reader) };
+    case QUESTION.all:
+      return { type: 'all' };
+    case QUESTION.any:
+      return { type: 'any' };
+    case QUESTION.some:
+      return { type: 'some', at: reader.varint() };
+    case QUESTION.page: {
+      const from = reader.varint();
+      return { type: 'page', from, limit: reader.varint() };
+    }
+    default:
+      throw new MalformedBytes(`a hash query of unknown kind ${kind}`);
+  }
+}
+
+function writeFields(writer: ByteWriter, fields: readonly Field[]): void {
+  writer.varint(fields.length);
+  for (const { name, value } of fields) writer.lengthAndBytes(name).lengthAndBytes(value);
+}
+
+function readFields(reader: ByteReader): readonly Field[] {
+  const fields: Field[] = [];
+  for (let left = reader.varint(); left > 0; left--)
+    fields.push({ name: reader.lengthAndBytes(), value: reader.lengthAndBytes() });
+  return fields;
+}
+
+function writeNames(writer: ByteWriter, names: readonly Uint8Array[]): void {
+  writer.varint(names.length);
+  for (const name of names) writer.lengthAndBytes(name);
+}
+
+function readNames(reader: ByteReader): readonly Uint8Array[] {
+  const names: Uint8Array[] = [];
+  for (let left = reader.varint(); left > 0; left--) names.push(reader.lengthAndBytes());
+  return names;
+}

@@ -1,0 +1,59 @@
+/** Encodes the effects of a program for messages, intents and the pieces of staged batches. */
+import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import type { ByteWriter } from '../../../base/byte-writer.js';
+import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
+import { keyCommandOf } from '../operations/key-commands.js';
+import { decodePart } from '../operations/transaction.js';
+import type { EventClass, KeyEvent, KeyRequest } from '../requests.js';
+
+/** What a transaction changes in one store. */
+export interface Effects {
+  readonly writes: readonly KeyRequest[];
+  readonly events: readonly KeyEvent[];
+  readonly mayUseReserve: boolean;
+}
+
+export const NO_EFFECTS: Effects = { writes: [], events: [], mayUseReserve: false };
+
+const EVENT_CLASSES: readonly EventClass[] = ['g', '$', 'l', 's', 'h', 'z', 't', 'x', 'e', 'n'];
+
+export function writeEffects(writer: ByteWriter, { writes, events, mayUseReserve }: Effects): void {
+  writer.uint8(Number(mayUseReserve)).varint(writes.length);
+  for (const write of writes) keyCommandOf(write).encode(writer, write);
+  writer.varint(events.length);
+  for (const { of, name, key } of events)
+    writer.uint8(EVENT_CLASSES.indexOf(of)).lengthAndBytes(fromLatin1(name)).lengthAndBytes(key);
+}
+
+export function readEffects(reader: ByteReader): Effects {
+  return {
+    mayUseReserve: reader.uint8() === 1,
+    writes: readItems(reader, () => decodePart(reader)),
+    events: readItems(reader, () => ({
+      of: readOneOf(reader, EVENT_CLASSES),
+      name: toLatin1(reader.lengthAndBytes()),
+      key: reader.lengthAndBytes(),
+    })),
+  };
+}
+
+export function writeKeys(writer: ByteWriter, keys: readonly Uint8Array[]): void {
+  writer.varint(keys.length);
+  for (const key of keys) writer.lengthAndBytes(key);
+}
+
+export function readKeys(reader: ByteReader): Uint8Array[] {
+  return readItems(reader, () => reader.lengthAndBytes());
+}
+
+export function readItems<Item>(reader: ByteReader, read: () => Item): Item[] {
+  const items: Item[] = [];
+  for (let left = reader.varint(); left > 0; left--) items.push(read());
+  return items;
+}
+
+export function readOneOf<Item>(reader: ByteReader, items: readonly Item[]): Item {
+  const item = items[reader.uint8()];
+  if (item === undefined) throw new MalformedBytes('a transaction has an unknown code');
+  return item;
+}

@@ -1,0 +1,90 @@
+/** This module implements partial updates of a value: `append` writes after its end, and `overwrite` from an offset. */
+import { concatBytes, EMPTY_BYTES } from '../../../base/bytes.js';
+import { LIMITS } from '../../../base/limits.js';
+import { checkKey, checkValueBytes, checkWhole } from '../request-checks.js';
+import { rejected, type Rejection } from '../requests.js';
+import type { ValueWriteCommand } from './command.js';
+
+const KIND = { append: 5, overwrite: 13 } as const;
+
+export const append = {
+  kinds: [KIND.append],
+  writes: 'value',
+  check({ key, value }) {
+    checkKey(key);
+    checkValueBytes(value.length);
+  },
+  isOfVersion2: () => false,
+  writtenBytes: ({ value }, before) => before + value.length,
+  answeredBytes: () => 0,
+  decide(keys, request) {
+    const { key, value: addition } = request;
+    const before = keys.findString(key);
+    const valueBytes = (before === undefined ? 0 : keys.segments.entry.valueBytes) + addition.length;
+    const refusal = lengthRefusal(valueBytes);
+    if (refusal !== undefined) return refusal;
+    const patched = keys.tryPatch(request);
+    if (patched !== undefined) return patched;
+    const value = concatBytes([before === undefined ? EMPTY_BYTES : keys.segments.entry.value(), addition]);
+    return { type: 'append', valueBytes, version: keys.put(key, value, before?.expiresAtMs ?? Infinity) };
+  },
+  encode(writer, { key, value }) {
+    writer.uint8(KIND.append).lengthAndBytes(key).lengthAndBytes(value);
+  },
+  decode: (reader) => ({ type: 'append', key: reader.lengthAndBytes(), value: reader.lengthAndBytes() }),
+} satisfies ValueWriteCommand<'append'>;
+
+export const overwrite = {
+  kinds: [KIND.overwrite],
+  writes: 'value',
+  check({ key, offset, value }) {
+    checkKey(key);
+    checkWhole('the offset', offset, 0, Number.MAX_SAFE_INTEGER);
+    // Only a patch can make a string long.
+    checkValueBytes(
+      offset + value.length,
+      value.length > LIMITS.largeValueBytes ? LIMITS.maxValueBytes : LIMITS.maxStringBytes,
+    );
+  },
+  isOfVersion2: () => true,
+  writtenBytes: ({ offset, value }, before) => Math.min(Math.max(before, offset + value.length), LIMITS.maxValueBytes),
+  answeredBytes: () => 0,
+  decide(keys, request) {
+    const { key, offset, value: patch } = request;
+    const before = keys.findString(key);
+    const valueBytes = before === undefined ? 0 : keys.segments.entry.valueBytes;
+    if (patch.length === 0) return { type: 'overwrite', valueBytes, version: before?.version ?? 0 };
+    const patched = offset + patch.length <= LIMITS.maxStringBytes ? keys.tryPatch(request) : undefined;
+    if (patched !== undefined) return patched;
+    const refusal = lengthRefusal(Math.max(valueBytes, offset + patch.length));
+    if (refusal !== undefined) return refusal;
+    const value = overwritten(before === undefined ? EMPTY_BYTES : keys.segments.entry.value(), offset, patch);
+    const version = keys.put(key, value, before?.expiresAtMs ?? Infinity);
+    return { type: 'overwrite', valueBytes: value.length, version };
+  },
+  encode(writer, { key, offset, value }) {
+    writer.uint8(KIND.overwrite).lengthAndBytes(key).varint(offset).lengthAndBytes(value);
+  },
+  decode(reader) {
+    const key = reader.lengthAndBytes();
+    const offset = reader.varint();
+    return { type: 'overwrite', key, offset, value: reader.lengthAndBytes() };
+  },
+} satisfies ValueWriteCommand<'overwrite'>;
+
+/** Returns a new array with `patch` written over `before` at `offset`. */
+export function overwritten(before: Uint8Array, offset: number, patch: Uint8Array): Uint8Array {
+  const value = new Uint8Array(Math.max(before.length, offset + patch.length));
+  value.set(before);
+  value.set(patch, offset);
+  return value;
+}
+
+/** Returns the refusal for a write that produces a value of `valueBytes`, or undefined if that size is allowed. */
+export function lengthRefusal(valueBytes: number): Rejection | undefined {
+  if (valueBytes <= LIMITS.maxValueBytes) return undefined;
+  return rejected(
+    'VALUE_TOO_LARGE',
+    `the value would have ${valueBytes} bytes, at most ${LIMITS.maxValueBytes} are allowed`,
+  );
+}

@@ -1,0 +1,158 @@
+/** This module implements changes to a hash, such as HSET. */
+import { EMPTY_BYTES, fromLatin1 } from '../../../base/bytes.js';
+import { DcacheError } from '../../../base/errors.js';
+import { LIMITS } from '../../../base/limits.js';
+import { atomicLimitOf } from '../atomic-limit.js';
+import { largeBytesFor, stepsFor } from '../collections/bucket-sizes.js';
+import { fieldBytes } from '../collections/fields.js';
+import { decodeChange, encodeChange } from '../collections/hash-codec.js';
+import type { HashDraft } from '../collections/hash-draft.js';
+import { type PreparedEdit, prepareEdit } from '../collections/hash-edits.js';
+import type { StoredHash } from '../collections/stored-hash.js';
+import { encodeInteger, isInt64, parseDecimal } from '../number-values.js';
+import { checkKey, invalid } from '../request-checks.js';
+import { requestBytes } from '../request-sizes.js';
+import type { HashChange, Rejection } from '../requests.js';
+import type { SegmentStore } from '../segments/segment-store.js';
+import type { KeyWriteCommand, RequestOf } from './command.js';
+import { added, incremented } from './increment.js';
+
+const KIND = 19;
+/** The maximum length of a sum. */
+const SUM_BYTES = 330;
+/**
+ * The bytes assumed for each field that an edit removes. The field may be a page, and each removal may merge a bucket.
+ */
+const REMOVED_BYTES = 512;
+
+export const changeHash = {
+  kinds: [KIND],
+  writes: 'fields',
+  check(request) {
+    const { key, change } = request;
+    checkKey(key);
+    if (change.type === 'edit' || change.type === 'rename' || change.type === 'sweep')
+      throw invalid(`a change of the kind ${change.type} is internal, and not available to clients`);
+    if (change.type === 'increment' && !isInt64(change.delta)) throw invalid('the increment must fit 64 bits');
+    if (change.type === 'add' && parseDecimal(change.delta) === undefined) {
+      throw invalid(`the number to add is "${change.delta.slice(0, 40)}"; it must be a decimal number, like 0.5 or -2`);
+    }
+    const bytes = requestBytes(request);
+    if (bytes <= LIMITS.maxTransactionBytes) return;
+    const max = atomicLimitOf([request]);
+    if (bytes <= max) return;
+    const message = `the change of a hash has ${bytes} bytes, at most ${max} are allowed`;
+    throw new DcacheError('VALUE_TOO_LARGE', `${message}; nothing was changed`);
+  },
+  isOfVersion2: () => true,
+  writtenBytes: ({ change }) =>
+    (change.type === 'edit' ? change.fields.map(fieldBytes) : changedBytes(change)).reduce(
+      (sum, bytes) => sum + bytes,
+      0,
+    ),
+  answeredBytes: () => 0,
+  decide(keys, { key, change }) {
+    if (change.type === 'rename')
+      return { type: 'change-hash', count: 0, value: null, version: keys.renameHash(change.from, key) };
+    const { result, version } = keys.editHash(
+      key,
+      changedBytes(change),
+      (draft) => applyChange(draft, change),
+      change.of,
+    );
+    return 'type' in result ? result : { type: 'change-hash', ...result, version };
+  },
+  encode(writer, { key, change }) {
+    writer.uint8(KIND).lengthAndBytes(key);
+    encodeChange(writer, change);
+  },
+  decode(reader) {
+    const key = reader.lengthAndBytes();
+    return { type: 'change-hash', key, change: decodeChange(reader) };
+  },
+} satisfies KeyWriteCommand<'change-hash'>;
+
+/**
+ * Returns the maximum size of each field that a change affects. A field that an edit removes counts as the size of a
+ * bucket.
+ */
+export function changedBytes(change: HashChange): readonly number[] {
+  switch (change.type) {
+    case 'set':
+      return change.fields.map(fieldBytes);
+    case 'remove':
+      return change.names.map(({ length }) => length);
+    case 'edit':
+      return [...change.fields.map(fieldBytes), ...change.names.map(() => REMOVED_BYTES)];
+    case 'rename':
+    case 'sweep':
+      return [];
+    case 'increment':
+    case 'add':
+      return [change.name.length + SUM_BYTES];
+  }
+}
+
+/** Returns the names of the fields that a change affects. */
+export function namesOf(change: HashChange): readonly Uint8Array[] {
+  if (change.type === 'set') return change.fields.map(({ name }) => name);
+  if (change.type === 'edit') return [...change.fields.map(({ name }) => name), ...change.names];
+  if (change.type === 'rename' || change.type === 'sweep') return [];
+  return change.type === 'remove' ? change.names : [change.name];
+}
+
+interface Changed {
+  readonly count: number;
+  readonly value: Uint8Array | null;
+}
+
+export type PreparedChange = PreparedEdit<Changed | Rejection>;
+
+/** Computes a change without writing it, like `prepareEdit`. */
+export function prepareChange(
+  store: SegmentStore,
+  { key, change }: RequestOf<'change-hash'>,
+  before: StoredHash | undefined,
+): PreparedChange | undefined {
+  const steps = stepsFor(changedBytes(change), largeBytesFor(store.partition.table.layout, key));
+  return prepareEdit(store, key, before, steps, (draft) => applyChange(draft, change), change.of);
+}
+
+/** The operations that a change needs from a collection. */
+export type ChangedFields = Pick<HashDraft, 'fieldCount' | 'get' | 'expiryOf' | 'set' | 'delete'> &
+  Partial<Pick<HashDraft, 'sweep' | 'sweepStep'>>;
+
+export function applyChange(draft: ChangedFields, change: HashChange): Changed | Rejection {
+  let count = 0;
+  switch (change.type) {
+    case 'set':
+      for (const field of change.fields) {
+        if (change.onlyNew === true && draft.get(field.name) !== undefined) continue;
+        if (draft.set(field)) count++;
+      }
+      return { count, value: null };
+    case 'edit':
+      if (draft.fieldCount === 0) return { count, value: null };
+      for (const field of change.fields) draft.set(field);
+      for (const name of change.names) draft.delete(name);
+      return { count, value: null };
+    case 'sweep':
+      count = draft.sweepStep?.() ?? 0;
+      return { count, value: (draft.sweep?.position ?? 0) > 0 ? EMPTY_BYTES : null };
+    case 'rename':
+      return { count, value: null };
+    case 'remove':
+      for (const name of change.names) if (draft.delete(name)) count++;
+      return { count, value: null };
+    case 'increment':
+    case 'add': {
+      const { name } = change;
+      const before = draft.get(name);
+      const sum = change.type === 'add' ? added(before, change.delta) : incremented(before, change.delta);
+      if (typeof sum === 'object') return sum;
+      const value = typeof sum === 'bigint' ? encodeInteger(sum) : fromLatin1(sum);
+      if (draft.set({ name, value, expiresAtMs: before && draft.expiryOf(name) })) count++;
+      return { count, value };
+    }
+  }
+}

@@ -1,0 +1,177 @@
+/**
+ * This module implements reads of one key: `get` returns its value or a part of it, and `inspect` its metadata. They
+ * appear in the log only as parts of transactions.
+ */
+import { LIMITS } from '../../../base/limits.js';
+import { SCAN_END } from '../collections/buckets.js';
+import { unexpired } from '../collections/field-expiry.js';
+import { encodeAny, encodePage, encodeSome, encodeValues, lengthOf } from '../collections/hash-answers.js';
+import { decodeFieldQuery, encodeFieldQuery } from '../collections/hash-codec.js';
+import { BucketMissing } from '../collections/hash-draft.js';
+import type { StoredHash } from '../collections/stored-hash.js';
+import { checkKey, checkWhole, tooLongToRead } from '../request-checks.js';
+import { type ByteRange, type FieldQuery, type ReadReply, rejected, wrongType } from '../requests.js';
+import type { KeyReadCommand } from './command.js';
+import { timeLeftMs, wallExpiry } from './write-options.js';
+
+const KIND = { get: 15, inspect: 16, 'get-hash': 20 } as const;
+/** The largest offset into a value, from either end. */
+const MAX_PLACES = Number.MAX_SAFE_INTEGER;
+const NOT_FOUND: ReadReply = {
+  type: 'inspect',
+  found: false,
+  version: 0,
+  valueBytes: 0,
+  ttlMs: null,
+  expiresAtMs: null,
+};
+
+export const get = {
+  kinds: [KIND.get, KIND['get-hash']],
+  writes: 'nothing',
+  check({ key, range, hash }) {
+    checkKey(key);
+    if (hash?.type === 'page') {
+      checkWhole('the start position of a page', hash.from, 0, SCAN_END);
+      checkWhole('the page limit', hash.limit, 1, LIMITS.maxScanPage);
+    }
+    if (hash?.type === 'some') checkWhole('the position of fields', hash.at, 0, SCAN_END - 1);
+    if (range === undefined) return;
+    checkWhole('the first byte of the range', range.first, -MAX_PLACES, MAX_PLACES);
+    checkWhole('the last byte of the range', range.last, -MAX_PLACES, MAX_PLACES);
+  },
+  isOfVersion2: ({ range, hash }) => range !== undefined || hash !== undefined,
+  writtenBytes: () => 0,
+  answeredBytes({ range, hash }, before) {
+    // The size of single fields does not follow from that of the collection.
+    if (hash?.type === 'fields') return 0;
+    if (hash?.type === 'any') return before + 1;
+    if (range === undefined) return before;
+    const [from, end] = partOf(before, range);
+    return end - from;
+  },
+  decide(keys, { key, range, pin, hash, isNoTouch, ifLarge }, nowMs) {
+    const present = keys.find(key);
+    if (present === undefined) return { type: 'get', value: null, version: 0 };
+    const { entry } = keys.segments;
+    const { collection, version } = entry;
+    const wanted = hash && (hash.of ?? 'hash');
+    if (hash?.type !== 'any' && collection !== wanted) return wrongType(collection);
+    if (collection === undefined && entry.valueBytes > LIMITS.maxValueBytes) {
+      const [from, end] = partOf(entry.valueBytes, (hash === undefined && range) || { first: 0, last: -1 });
+      if (end - from > LIMITS.maxValueBytes) return rejected('VALUE_TOO_LARGE', tooLongToRead(end - from).message);
+    }
+    if ((hash?.type === 'all' || hash?.type === 'any') && entry.valueBytes > LIMITS.maxValueBytes) {
+      const message = `the collection has ${entry.valueBytes} bytes, and at most ${LIMITS.maxValueBytes} can be read in one request`;
+      return rejected('VALUE_TOO_LARGE', `${message}: read it in parts, with HSCAN or LRANGE`);
+    }
+    if (hash?.type === 'all' && ifLarge === 'describe' && entry.valueBytes > LIMITS.largeValueBytes)
+      return { type: 'inspect', found: true, version, valueBytes: entry.valueBytes, ttlMs: null, expiresAtMs: null };
+    if (isNoTouch !== true) keys.onHit();
+    const wallMs = keys.segments.clockAt(nowMs) - keys.clockOffsetMs;
+    if ((hash?.type === 'all' || hash?.type === 'any') && entry.hasExpiringFields) {
+      const value = unexpired(entry.copyOfValue(), wallMs);
+      return { type: 'get', value: hash.type === 'any' ? encodeAny(collection, value) : value, version };
+    }
+    if (hash?.type === 'any') return { type: 'get', value: encodeAny(collection, entry.value()), version };
+    if (hash !== undefined && hash.type !== 'all') return answerAbout(keys.segments.hashes.found(key), hash, wallMs);
+    if (range !== undefined) {
+      const [from, end] = partOf(entry.valueBytes, range);
+      return { type: 'get', value: entry.part(from, end), version };
+    }
+    if (pin === true && entry.valueBytes > LIMITS.largeValueBytes) {
+      return { type: 'pinned', value: entry.pin(), version };
+    }
+    return { type: 'get', value: entry.copyOfValue(), version };
+  },
+  encode(writer, { key, range, hash }) {
+    if (hash !== undefined) {
+      writer.uint8(KIND['get-hash']).lengthAndBytes(key);
+      return encodeFieldQuery(writer, hash);
+    }
+    writer
+      .uint8(KIND.get)
+      .lengthAndBytes(key)
+      .uint8(range === undefined ? 0 : 1);
+    if (range !== undefined) writer.int64(BigInt(range.first)).int64(BigInt(range.last));
+  },
+  decode(reader, kind) {
+    const key = reader.lengthAndBytes();
+    if (kind === KIND['get-hash']) return { type: 'get', key, hash: decodeFieldQuery(reader) };
+    if (reader.uint8() === 0) return { type: 'get', key };
+    const first = Number(reader.int64());
+    return { type: 'get', key, range: { first, last: Number(reader.int64()) } };
+  },
+} satisfies KeyReadCommand<'get'>;
+
+export const inspect = {
+  kinds: [KIND.inspect],
+  writes: 'nothing',
+  check({ key }) {
+    checkKey(key);
+  },
+  isOfVersion2: () => false,
+  writtenBytes: () => 0,
+  answeredBytes: () => 0,
+  decide(keys, { key, opens, isNoTouch }, nowMs) {
+    const present = keys.find(key);
+    if (present === undefined) return NOT_FOUND;
+    const { version } = present;
+    const ttlMs = timeLeftMs(present.expiresAtMs, nowMs);
+    const { valueBytes, collection } = keys.segments.entry;
+    const expiresAtMs = wallExpiry(present.expiresAtMs, keys.clockOffsetMs);
+    // The objects are literals, because scripts inspect every key and spreading is slow.
+    const type = 'inspect';
+    const found = true;
+    if (collection === undefined) return { type, found, version, valueBytes, ttlMs, expiresAtMs };
+    if (opens === true && isNoTouch !== true) keys.onHit();
+    const reader = keys.segments.hashes.found(key);
+    const expiredCount = reader.expiredCount(keys.segments.clockAt(nowMs) - keys.clockOffsetMs);
+    const fieldCount = opens === true ? reader.fieldCount : reader.fieldCount - expiredCount;
+    if (opens === true)
+      return { type, found, version, valueBytes, ttlMs, expiresAtMs, fieldCount, of: collection, reader, expiredCount };
+    if (collection === 'hash') return { type, found, version, valueBytes, ttlMs, expiresAtMs, fieldCount };
+    return { type, found, version, valueBytes, ttlMs, expiresAtMs, fieldCount, of: collection };
+  },
+  encode(writer, { key }) {
+    writer.uint8(KIND.inspect).lengthAndBytes(key);
+  },
+  decode: (reader) => ({ type: 'inspect', key: reader.lengthAndBytes() }),
+} satisfies KeyReadCommand<'inspect'>;
+
+function answerAbout(
+  stored: StoredHash,
+  question: Exclude<FieldQuery, { type: 'all' | 'any' }>,
+  wallMs: number,
+): ReadReply {
+  const { version } = stored;
+  if (question.type === 'some')
+    return { type: 'get', value: unexpired(encodeSome(stored, question.at), wallMs), version };
+  if (question.type === 'page') {
+    return {
+      type: 'get',
+      value: encodePage(stored, question.from, question.limit, question.of === 'zset', wallMs),
+      version,
+    };
+  }
+  let bytes = 0;
+  const expiryTimes = stored.sweep && question.names.map((name) => stored.expiryOf(name));
+  const values = question.names.map((name, i) => {
+    if ((expiryTimes?.[i] ?? Infinity) <= wallMs) return undefined;
+    const value = bytes > LIMITS.maxValueBytes ? null : stored.storedValue(name);
+    if (value === undefined) throw new BucketMissing();
+    bytes += value === null ? 0 : lengthOf(value);
+    return value ?? undefined;
+  });
+  if (bytes <= LIMITS.maxValueBytes) return { type: 'get', value: encodeValues(values, expiryTimes), version };
+  return rejected('VALUE_TOO_LARGE', `the fields exceed ${LIMITS.maxValueBytes} bytes: request fewer at a time`);
+}
+
+/** Returns the start and the exclusive end of a range within a value of `valueBytes`. */
+export function partOf(valueBytes: number, { first, last }: ByteRange): readonly [from: number, end: number] {
+  const placeOf = (index: number): number => (index < 0 ? Math.max(0, valueBytes + index) : index);
+  const [from, to] = [placeOf(first), placeOf(last)];
+  // As in Redis, an end before the first byte is clamped to it, unless the start lies after the end.
+  if (from > to || (first < 0 && last < 0 && first > last)) return [0, 0];
+  return [Math.min(from, valueBytes), Math.min(to + 1, valueBytes)];
+}

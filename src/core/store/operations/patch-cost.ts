@@ -1,0 +1,100 @@
+/**
+ * This module bounds what the patches of a transaction write (segments/patches.ts). They count with the pages that they
+ * touch, whereas any other write of a string counts with the whole value.
+ */
+import { toLatin1 } from '../../../base/bytes.js';
+import { LIMITS } from '../../../base/limits.js';
+import { type KeyRequest, rejected, type Rejection } from '../requests.js';
+import { Extents, pageBytesAt, pageBytesOf, pagesBetween } from '../segments/extents.js';
+import { HEAD_VALUE_BYTES } from '../segments/fragments.js';
+import { HEAD_BYTES_PER_FRAGMENT, patchOf } from '../segments/patches.js';
+import { RECORD_HEAD, recordBytes } from '../segments/record.js';
+import type { SegmentStore } from '../segments/segment-store.js';
+
+export interface PatchCost {
+  /** The requests that this cost does not cover. */
+  readonly others: readonly KeyRequest[];
+  bytes: number;
+  records: number;
+  /** The most by which the live data grows. */
+  growth: number;
+}
+
+export function costOfPatches(store: SegmentStore, requests: readonly KeyRequest[]): PatchCost {
+  const cost: PatchCost = { others: requests, bytes: 0, records: 0, growth: 0 };
+  let byKey: Map<string, KeyRequest[]> | undefined;
+  for (const request of requests)
+    if (patchOf(store, request) !== undefined) (byKey ??= new Map()).set(toLatin1(request.key), []);
+  if (byKey === undefined) return cost;
+  for (const request of requests) byKey.get(toLatin1(request.key))?.push(request);
+  const covered = new Set<KeyRequest>();
+  for (const ofKey of byKey.values()) {
+    // A value may be replaced first. Any other request needs the string's length, and so the usual accounting.
+    const start = ofKey.findIndex(({ type }) => type !== 'set' && type !== 'delete');
+    const patches = ofKey.slice(start);
+    // The offset of an append is known only if nothing else changes the string.
+    const only = ofKey.length === 1 && ofKey[0] !== undefined ? patchOf(store, ofKey[0]) : undefined;
+    if (only !== undefined) addCost(store, [], [{ ...only, type: 'overwrite' }], cost);
+    else if (patches.every(isPartial)) addCost(store, ofKey.slice(0, start), patches, cost);
+    else continue;
+    for (const request of patches) covered.add(request);
+  }
+  return { ...cost, others: requests.filter((request) => !covered.has(request)) };
+}
+
+function isPartial(request: KeyRequest): boolean {
+  if (request.type === 'overwrite') return request.value.length <= LIMITS.largeValueBytes;
+  return request.type === 'inspect' || (request.type === 'expire' && request.returnValue !== true);
+}
+
+function addCost(
+  store: SegmentStore,
+  before: readonly KeyRequest[],
+  patches: readonly KeyRequest[],
+  cost: PatchCost,
+): void {
+  const { partition, entry } = store;
+  const { layout } = partition.table;
+  const key = patches[0]?.key;
+  if (key === undefined) return;
+  const pageBytes = pageBytesOf(layout);
+  const overhead = recordBytes(RECORD_HEAD, key.length, HEAD_VALUE_BYTES, true);
+  const add = (bytes: number, records: number, grows: boolean): void => {
+    cost.records += records;
+    cost.bytes += bytes + records * overhead;
+    cost.growth += (grows ? bytes : 0) + records * overhead;
+  };
+  const addPages = (bytes: number, grows: boolean): void => add(bytes, Math.ceil(bytes / pageBytes), grows);
+  const isThere = store.lookUp(key, store.clockMs) === 'hit';
+  const isLarge = isThere && partition.found.kind === RECORD_HEAD;
+  if (isThere && !isLarge && !entry.isHash) addPages(entry.valueBytes, true);
+  const extents = (isLarge ? Extents.of(partition, partition.found) : undefined) ?? new Extents(layout);
+  for (const request of before) if (request.type === 'set') addPages(request.value.length, false);
+  const headBytes = (extents.length + 8) * HEAD_BYTES_PER_FRAGMENT;
+  const divided = new Set<number>();
+  let length = before.length === 0 ? extents.valueBytes : 0;
+  cost.growth += headBytes;
+  for (const request of patches) {
+    // A string that is still small is rewritten whole.
+    add(length <= layout.fragmentAboveBytes ? layout.fragmentAboveBytes + headBytes : headBytes, 1, false);
+    // A TTL in the past deletes the string, so that the next patch creates all its pages.
+    if (request.type === 'expire') length = 0;
+    if (request.type !== 'overwrite' || request.value.length === 0) continue;
+    const end = request.offset + request.value.length;
+    const touchedBytes = pageBytesAt(layout, end - 1);
+    addPages(request.value.length === 1 ? touchedBytes : request.value.length + 2 * touchedBytes, true);
+    add(0, pagesBetween(layout, length, end), true);
+    length = Math.max(length, end);
+    for (const { number, offset, bytes } of extents.spans(request.offset, end)) {
+      if (bytes > pageBytesAt(layout, offset) && !divided.has(number)) addPages(bytes, false);
+      divided.add(number);
+    }
+  }
+}
+
+/** Returns the refusal for patches that do not fit in one log entry, or undefined if they do. */
+export function patchRefusal({ bytes }: PatchCost): Rejection | undefined {
+  if (bytes <= LIMITS.maxPatchBytes) return undefined;
+  const message = `the transaction may write ${bytes} bytes of string pages, at most ${LIMITS.maxPatchBytes} are allowed`;
+  return rejected('VALUE_TOO_LARGE', `${message}; nothing was changed`);
+}

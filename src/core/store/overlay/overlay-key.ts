@@ -1,0 +1,450 @@
+/**
+ * This module represents one key of an overlay, with its original and its current state. String commands execute on it
+ * as they do on a store (commands/).
+ */
+import { assert } from '../../../base/assert.js';
+import { concatBytes, EMPTY_BYTES } from '../../../base/bytes.js';
+import { DcacheError } from '../../../base/errors.js';
+import { LIMITS } from '../../../base/limits.js';
+import type { Paced } from '../../../base/paced.js';
+import { nameOf } from '../databases.js';
+import type { ExpiryPause } from '../log/expiry-pause.js';
+import type { RequestOf, ValueKeys } from '../operations/command.js';
+import { partOf } from '../operations/get.js';
+import type { Present } from '../operations/write-options.js';
+import { checkKey, tooLongToRead } from '../request-checks.js';
+import {
+  ALWAYS,
+  FOREVER,
+  type GetRequest,
+  type HashChange,
+  type KeyRequest,
+  type Lifetime,
+  type ReadReply,
+  type SeenKey,
+  type WriteReply,
+  wrongTypeError,
+} from '../requests.js';
+import { STANDARD_LAYOUT } from '../segments/layout.js';
+import { longestPatchedKey } from '../segments/patches.js';
+import { OverlayFields } from './overlay-fields.js';
+import { CHUNK_BYTES, PatchedString } from './patched-string.js';
+
+/** A string of this size costs about as much to fetch as another round trip. */
+const REMOTE_WHOLE_BYTES = 64 * 1024;
+
+/** Reads the current state of a stored key. */
+export type ReadKey = (request: Extract<KeyRequest, { readonly type: 'get' | 'inspect' }>) => ReadReply;
+
+/**
+ * Describes keys that were read from several partitions. Their owners have decided what has expired, and the overlay's
+ * writes are applied later, so these must not depend on a value that may have expired or been evicted by then.
+ */
+export interface RemoteKeys {
+  /** Gives the same numbers in each run of the programs. */
+  readonly random: () => number;
+  /** Returns whether some read has been answered by a guess, so that a command may see inconsistent data. */
+  isGuessing(): boolean;
+  areTogether(a: Uint8Array, b: Uint8Array): boolean;
+  /** Returns what has been subtracted from the key's expiry time, because its owner's clock differs. */
+  skewOf(key: Uint8Array): number;
+  /** Returns the number of clients that are blocked on the key. */
+  takersOf(key: Uint8Array): number;
+  /** Returns the age that the key's reservation had when the key was locked (watch/reservations.ts). */
+  reservedMs?(key: Uint8Array): number | undefined;
+  /**
+   * Announces a key of the next command of a staged program. If it returns true for any of them, the program should
+   * pause before that command, so that they are fetched.
+   */
+  readonly prefetch?: (key: Uint8Array) => boolean;
+  /** Receives an estimate of the memory that a staged run holds, after each time slice. */
+  readonly onUsage?: (bytes: number) => void;
+}
+
+/** The command that is running on an overlay. */
+export interface KeyListener {
+  onCreated(key: Uint8Array): void;
+  onDeleted(key: Uint8Array): void;
+  /** Returns whether a value above `LIMITS.maxTransactionBytes` may be read whole. It may throw to abort the program. */
+  admitsWholeRead(bytes: number, isString: boolean): boolean;
+  /** Does long work that the command needs. It may throw instead, and repeat the command after pacing the work. */
+  prepare(work: Paced<unknown>): void;
+  /** Receives the size of a large element or range that is read, or 0 before other work that needs time slices. It may throw. */
+  onLargeElements(bytes: number): void;
+}
+
+/** What a request has read from the store, and what its effects write. Neither counts the same bytes twice. */
+export class Usage {
+  readBytes = 0;
+  writtenBytes = 0;
+  writtenKeys = 0;
+  writtenFields = 0;
+  /** The number of write requests and saves. */
+  writes = 0;
+}
+
+interface OverlayTime {
+  readonly nowMs: number;
+  readonly expiredUpToMs: number;
+}
+
+export class OverlayKey implements ValueKeys {
+  readonly seen: SeenKey;
+  /** During a pause of expiry it is 0, because only the store knows where its clock has stopped. */
+  readonly timeMs: number;
+  readonly expiryPause: ExpiryPause | undefined;
+  /** An overlay has only wall-clock times, because it reads and writes the store as a client does. */
+  readonly clockOffsetMs = 0;
+  /**
+   * The key's content. A number is the length of a stored string that has not been read yet, or of a patched one.
+   * Undefined means that the key does not exist.
+   */
+  content: Uint8Array | number | OverlayFields | undefined;
+  /** The expiry time, or Infinity if the key never expires. */
+  expiresAtMs = Infinity;
+  /** Whether a write was requested, even if it changed nothing. */
+  isWritten = false;
+  /** Whether the stored value has been replaced or deleted. */
+  isReplaced = false;
+  /** Whether the store still has the key although it has expired. */
+  readonly isExpired: boolean;
+  /** The size of the stored key with its value, or 0 if there is none. */
+  readonly storedBytes: number = 0;
+  /** The last script's only write, if it describes the change to a string compactly. */
+  private onlyWrite: KeyRequest | undefined;
+  /** The number of the script that made `onlyWrite`. */
+  private writtenBy = 0;
+  /**
+   * The writes of earlier scripts to a string. Each value gets its own version, as users of the client library expect.
+   */
+  private earlier: KeyRequest[] | undefined;
+  /** Set while parts of the string are overwritten. `first` are the writes that produce what they apply to. */
+  private patched: { readonly string: PatchedString; readonly first: readonly KeyRequest[] } | undefined;
+  /** This key's share of the overlay's usage. */
+  private readBytes = 0;
+  private writtenBytes = 0;
+  private writtenFields = 0;
+  private readonly read: ReadKey;
+  private readonly overlay: {
+    readonly listener: KeyListener | undefined;
+    readonly remote: RemoteKeys | undefined;
+    readonly allowsLargeElements: boolean;
+    readonly allowsLongStrings: boolean;
+    readonly usage: Usage;
+  };
+
+  /** @param isStoreStill Whether the store stays unchanged for as long as the key is used. */
+  constructor(overlay: OverlayKey['overlay'], key: Uint8Array, read: ReadKey, time: OverlayTime, isStoreStill = true) {
+    this.overlay = overlay;
+    this.read = read;
+    this.timeMs = time.expiredUpToMs;
+    this.expiryPause = time.expiredUpToMs < time.nowMs ? { sinceMs: 0, nowMs: time.nowMs } : undefined;
+    const found = read({ type: 'inspect', key, opens: true });
+    // An expired key is removed before a transaction sees it.
+    this.isExpired =
+      overlay.remote === undefined &&
+      found.type === 'inspect' &&
+      found.found &&
+      (found.expiresAtMs ?? Infinity) <= this.timeMs;
+    if (found.type !== 'inspect' || !found.found || this.isExpired) {
+      this.seen = { key, version: 0, expiresAtMs: null };
+      return;
+    }
+    const { version, valueBytes, fieldCount, of = 'hash', reader, expiredCount = 0 } = found;
+    const expiresAtMs = found.expiresAtMs ?? Infinity;
+    this.seen = { key, version, expiresAtMs: found.expiresAtMs };
+    this.storedBytes = key.length + valueBytes;
+    this.expiresAtMs = expiresAtMs;
+    this.content =
+      fieldCount === undefined
+        ? valueBytes
+        : new OverlayFields(of, {
+            key,
+            fieldCount,
+            expiredCount,
+            valueBytes,
+            expiresAtMs,
+            reader: isStoreStill ? reader : undefined,
+            overflowBytes: reader?.overflowBytes ?? 0,
+            onLargeElements: (bytes) => overlay.listener?.onLargeElements(bytes),
+            answer: (hash) => this.ask({ type: 'get', key, hash }),
+          });
+  }
+
+  /** The key's collection, or undefined if it has none. */
+  get fields(): OverlayFields | undefined {
+    return this.content instanceof OverlayFields ? this.content : undefined;
+  }
+
+  get hasChanged(): boolean {
+    return (
+      this.isReplaced || this.expiresAtMs !== (this.seen.expiresAtMs ?? Infinity) || (this.fields?.changeCount ?? 0) > 0
+    );
+  }
+
+  get segments(): this {
+    return this;
+  }
+
+  get entry(): this {
+    return this;
+  }
+
+  get valueBytes(): number {
+    const { content = 0 } = this;
+    return typeof content === 'number'
+      ? content
+      : content instanceof OverlayFields
+        ? content.valueBytes
+        : content.length;
+  }
+
+  /** Returns the value of a string. Its bytes must not be modified. */
+  value(): Uint8Array {
+    if (typeof this.content === 'number') {
+      if (this.content > LIMITS.maxValueBytes) throw tooLongToRead(this.content);
+      this.checkSize();
+      if (this.patched !== undefined) return this.patched.string.read(0, this.content);
+      this.content = this.ask({ type: 'get', key: this.seen.key }) ?? EMPTY_BYTES;
+    }
+    assert(this.content instanceof Uint8Array, 'a string has been found');
+    return this.content;
+  }
+
+  /** Returns a range of a string. A short range of a large string is read without the rest. */
+  range(range: NonNullable<GetRequest['range']>): Uint8Array {
+    const { content, valueBytes } = this;
+    const [from, end] = partOf(valueBytes, range);
+    if (valueBytes > LIMITS.maxValueBytes) {
+      if (end - from > LIMITS.maxValueBytes) throw tooLongToRead(end - from);
+      if (end - from > LIMITS.maxTransactionBytes) this.overlay.listener?.onLargeElements(end - from);
+      return this.patched?.string.read(from, end) ?? this.readStored(from, end);
+    }
+    if (typeof content !== 'number' || valueBytes <= this.wholeReadBytes || end - from > LIMITS.maxTransactionBytes)
+      return this.value().subarray(from, end);
+    if (this.patched !== undefined) return this.patched.string.read(from, end);
+    const chunk = from - (from % CHUNK_BYTES);
+    // Nearby reads and a patch then need no further round trip.
+    if (this.overlay.remote !== undefined && from < end && end <= chunk + CHUNK_BYTES)
+      return this.readStored(chunk, Math.min(chunk + CHUNK_BYTES, valueBytes)).subarray(from - chunk, end - chunk);
+    return this.ask({ type: 'get', key: this.seen.key, range }) ?? EMPTY_BYTES;
+  }
+
+  /** A string up to this size is read whole, because it is one record or because each read is a round trip. */
+  get wholeReadBytes(): number {
+    return this.overlay.remote === undefined ? STANDARD_LAYOUT.fragmentAboveBytes : REMOTE_WHOLE_BYTES;
+  }
+
+  get isPatched(): boolean {
+    return this.patched !== undefined;
+  }
+
+  tryPatch(request: RequestOf<'append' | 'overwrite'>): WriteReply | undefined {
+    const { remote, allowsLargeElements, allowsLongStrings } = this.overlay;
+    const { type, key, value } = request;
+    if (type === 'append' && !this.isWorthPatching(value)) return undefined;
+    const offset = type === 'append' ? this.valueBytes : request.offset;
+    const valueBytes = Math.max(this.valueBytes, offset + value.length);
+    if (valueBytes <= (remote === undefined ? CHUNK_BYTES : REMOTE_WHOLE_BYTES)) return undefined;
+    if (!allowsLargeElements || key.length > longestPatchedKey(STANDARD_LAYOUT)) return undefined;
+    if (valueBytes > LIMITS.maxValueBytes && !allowsLongStrings) return undefined;
+    checkKey(key);
+    this.onlyWrite = undefined;
+    const patched = this.patched ?? {
+      string: this.asPatchedString(),
+      first: this.isReplaced ? this.ownWrites(false) : [],
+    };
+    patched.string.write(offset, value);
+    if (allowsLongStrings && patched.string.growsMuch) this.overlay.listener?.onLargeElements(0);
+    if (this.content === undefined) this.overlay.listener?.onCreated(this.seen.key);
+    this.patched = patched;
+    this.content = valueBytes;
+    this.isReplaced = true;
+    return { type, valueBytes, version: this.seen.version };
+  }
+
+  /** Returns whether an append is small, and would otherwise have to read a large string. */
+  private isWorthPatching({ length }: Uint8Array): boolean {
+    const { content } = this;
+    return typeof content === 'number' && content > this.wholeReadBytes && length > 0 && length < this.wholeReadBytes;
+  }
+
+  private asPatchedString(): PatchedString {
+    const { content } = this;
+    if (typeof content === 'number' && content > this.wholeReadBytes) {
+      return new PatchedString(content, (first, end) => this.readStored(first, end));
+    }
+    const base = content === undefined ? EMPTY_BYTES : this.value();
+    return new PatchedString(base.length, (from, end) => base.subarray(from, end));
+  }
+
+  part(from: number, end: number): Uint8Array {
+    return this.value().slice(from, end);
+  }
+
+  copyOfValue(): Uint8Array {
+    return this.value();
+  }
+
+  /**
+   * Checks the size before the whole value is read, because no other request is served meanwhile.
+   * @throws DcacheError VALUE_TOO_LARGE
+   */
+  checkSize(): void {
+    const max = LIMITS.maxTransactionBytes;
+    if (
+      this.valueBytes <= max ||
+      this.overlay.listener?.admitsWholeRead(this.valueBytes, this.fields === undefined) === true
+    )
+      return;
+    if (this.fields?.admitsWholeRead() === true) return;
+    const message = `the value of ${Buffer.from(nameOf(this.seen.key)).toString().slice(0, 200)} has ${this.valueBytes} bytes`;
+    const limit =
+      this.fields === undefined ? `${LIMITS.maxScriptLargeStringBytes} bytes of large strings` : `values of ${max}`;
+    throw new DcacheError('VALUE_TOO_LARGE', `${message}, and scripts are limited to ${limit}`);
+  }
+
+  /** Returns the key's state. A value written in the overlay has no version of its own yet. */
+  find(): Present | undefined {
+    return this.content === undefined ? undefined : { version: this.seen.version, expiresAtMs: this.expiresAtMs };
+  }
+
+  findString(): Present | undefined {
+    if (this.fields !== undefined) throw wrongTypeError(this.fields.of);
+    return this.find();
+  }
+
+  put(key: Uint8Array, content: Uint8Array | OverlayFields, expiresAtMs: number): number {
+    checkKey(key);
+    if (this.content === undefined) this.overlay.listener?.onCreated(this.seen.key);
+    this.content = content;
+    this.patched = undefined;
+    this.expiresAtMs = expiresAtMs;
+    this.isReplaced = true;
+    return this.seen.version;
+  }
+
+  delete(): boolean {
+    if (this.content === undefined) return false;
+    this.overlay.listener?.onDeleted(this.seen.key);
+    this.content = undefined;
+    this.patched = undefined;
+    this.expiresAtMs = Infinity;
+    this.isReplaced = true;
+    return true;
+  }
+
+  setExpiry(_key: Uint8Array, expiresAtMs: number): boolean {
+    this.expiresAtMs = expiresAtMs === 0 ? Infinity : expiresAtMs;
+    return true;
+  }
+
+  putRun(): never {
+    return this.dropRun();
+  }
+
+  dropRun(): never {
+    throw new DcacheError('INTERNAL', 'an overlay receives values unsplit');
+  }
+
+  /**
+   * @param script The script's number in the overlay.
+   * @param short The write itself, if its effect does not depend on when it runs.
+   */
+  beginWrite(script: number, short?: KeyRequest): void {
+    if (!this.isWritten) this.overlay.usage.writtenKeys++;
+    if (this.overlay.remote !== undefined) return void (this.isWritten = true);
+    const isNext = script !== this.writtenBy && this.isReplaced && this.content instanceof Uint8Array;
+    if (isNext) (this.earlier ??= []).push(...this.ownWrites(false));
+    this.onlyWrite = isNext || !this.isWritten ? short : undefined;
+    this.isWritten = true;
+    this.writtenBy = script;
+  }
+
+  /** Updates the overlay's usage. */
+  endWrite(): void {
+    const {
+      fields,
+      patched,
+      overlay: { usage },
+    } = this;
+    const bytes =
+      this.seen.key.length +
+      (fields?.changedBytes ?? patched?.string.changedBytes ?? (this.isReplaced ? this.valueBytes : 0));
+    const count = fields?.changedCount ?? 0;
+    usage.writes++;
+    usage.writtenBytes += bytes - this.writtenBytes;
+    usage.writtenFields += count - this.writtenFields;
+    this.writtenBytes = bytes;
+    this.writtenFields = count;
+  }
+
+  /**
+   * Returns the writes that bring the key to its current state, after stored collections have been edited and renamed.
+   * @param isClean Whether the store has nothing under the key at that point.
+   * @param changes The changes of its collection.
+   */
+  lastWrites(isClean: boolean, changes: readonly HashChange[]): readonly KeyRequest[] {
+    const own = this.ownWrites(isClean, changes);
+    return this.earlier === undefined || this.fields !== undefined ? own : [...this.earlier, ...own];
+  }
+
+  private ownWrites(isClean: boolean, changes: readonly HashChange[] = []): readonly KeyRequest[] {
+    const { content, fields, expiresAtMs, seen } = this;
+    const { key } = seen;
+    const deletion = { type: 'delete', key, condition: ALWAYS } as const;
+    // The delete is logged even for a missing key, because a client that computes its value must notice every write
+    // (kv-decisions.ts).
+    if (content === undefined) return [deletion];
+    const lifetime: Lifetime = expiresAtMs === Infinity ? FOREVER : { type: 'until', atMs: expiresAtMs };
+    const expiry = (before: number): KeyRequest[] =>
+      before === expiresAtMs ? [] : [{ type: 'expire', key, lifetime }];
+    if (this.patched !== undefined) {
+      const { first, string } = this.patched;
+      // Delayed writes must not find the string expired, and a TTL that they change first is suspended until then.
+      const suspendsTtl = this.overlay.remote !== undefined && seen.expiresAtMs !== null && first.length === 0;
+      const before: readonly KeyRequest[] = suspendsTtl ? [{ type: 'expire', key, lifetime: FOREVER }] : first;
+      const after: KeyRequest[] =
+        before.length > 0 ? [{ type: 'expire', key, lifetime }] : expiry(seen.expiresAtMs ?? Infinity);
+      return [
+        ...before,
+        ...(this.overlay.allowsLongStrings ? string.extensions(key) : []),
+        ...string.writes(key),
+        ...after,
+      ];
+    }
+    if (fields === undefined) {
+      if (!this.isReplaced) return expiry(seen.expiresAtMs ?? Infinity);
+      return [
+        this.onlyWrite ?? { type: 'set', key, value: this.value(), lifetime, condition: ALWAYS, returnOld: false },
+      ];
+    }
+    if (fields.stored !== undefined) return expiry(fields.stored.expiresAtMs);
+    const made = changes.map((change): KeyRequest => ({ type: 'change-hash', key, change }));
+    return [...(isClean ? [] : [deletion]), ...made, ...expiry(Infinity)];
+  }
+
+  /** Reads a range of the stored string, in parts that another node can send. */
+  private readStored(from: number, end: number): Uint8Array {
+    const { key } = this.seen;
+    if (end - from === this.storedBytes - key.length) return this.ask({ type: 'get', key }) ?? EMPTY_BYTES;
+    const parts: Uint8Array[] = [];
+    for (let first = from; first < end; first += LIMITS.largeValueBytes) {
+      const last = Math.min(first + LIMITS.largeValueBytes, end) - 1;
+      parts.push(this.ask({ type: 'get', key, range: { first, last } }) ?? EMPTY_BYTES);
+    }
+    return (parts.length === 1 && parts[0]) || concatBytes(parts);
+  }
+
+  private ask(request: GetRequest): Uint8Array | null {
+    const reply = this.read(request);
+    if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
+    assert(reply.type === 'get', 'a get is answered by a get');
+    // A long string counts like the largest value, so that BITCOUNT can go through all of it.
+    const maxBytes = request.range === undefined ? this.storedBytes : Math.min(this.storedBytes, LIMITS.maxValueBytes);
+    const bytes = Math.min(reply.value?.length ?? 0, maxBytes - this.readBytes);
+    this.readBytes += bytes;
+    this.overlay.usage.readBytes += bytes;
+    return reply.value;
+  }
+}

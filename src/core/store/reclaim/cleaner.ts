@@ -1,0 +1,403 @@
+/**
+ * This module implements log-structured cleaning (Rumble, Kejriwal, Ousterhout, "Log-structured memory for DRAM-based
+ * storage", FAST 2014). It takes the sealed segment with the largest share of dead bytes, moves its live records to the
+ * open segment for moves, and releases it. It works in slices proportional to the writes, as long as the live share of
+ * the written bytes is below a target or the memory limit is near. There is therefore no pause, and no work while there
+ * is nothing to gain.
+ *
+ * In ecc mode, a segment whose bytes are not local is skipped until they are fetched; `wantedElsewhere` names the one
+ * that is worth fetching. A segment is also verified against its checksum there, before its records are copied and
+ * before its bytes are sent to the other members. A flipped bit must neither survive in a copy nor reach a parity
+ * shard.
+ *
+ * I1: a moved record is the newest of its key, because only the newest is live when this runs.
+ */
+import { locationAt } from '../segments/layout.js';
+import type { LocationCommands } from '../segments/location-commands.js';
+import type { PartitionStore } from '../segments/partition-store.js';
+import type { Placement } from '../segments/placement.js';
+import { RecordView } from '../segments/record.js';
+import { type Head, HEADS, type Segment } from '../segments/segment.js';
+import type { MemoryCap } from './memory-cap.js';
+
+/**
+ * The live share that cleaning aims for in raft mode, and near the memory limit. Under uniform overwriting, each byte
+ * is then written four times. Replicas in raft mode decide by it, so it is part of the log format.
+ */
+const DENSE = 0.88;
+/**
+ * The target live share in ecc mode while there are writes. Dead bytes and their parity then add less than a fifth to
+ * the live data.
+ */
+const DENSE_WHILE_BUSY = 0.85;
+/** The target live share in ecc mode once writes have paused. */
+const DENSE_AT_REST = 0.93;
+/** A store may be this sparse while there are writes, within `toleratedDeadBytes`. It then moves hardly anything. */
+const SPARSEST = 0.5;
+/**
+ * A store with fewer live bytes, in units of the largest segment, uses no allowance. Dead bytes would make it open larger
+ * segments, which it keeps when the writes have ended.
+ */
+const SMALL_STORE_SEGMENTS = 4;
+/** Such a store may be this sparse while there are writes, which halves its moves and costs little memory. */
+const SMALL_STORE_DENSE = 0.75;
+/** The dead bytes that any store may have, in the same unit. With less, each write would move a record. */
+const MIN_DEAD_SEGMENTS = 3 / 16;
+/**
+ * The dead bytes that a store of raft mode may have, in the same unit, while it uses at most half of its memory limit.
+ * A small, busy store such as a job queue then moves hardly anything. Like `DENSE`, it is part of the log format.
+ */
+const RAFT_DEAD_SEGMENTS = 64;
+/** Free numbers below the highest segment leave stripes partly empty. Compaction begins when they exceed this share of the segments. */
+const GAP_SHARE = 1 / 64;
+/**
+ * A segment with a smaller share of dead bytes is not worth the moves. The gap at its end does not count as dead,
+ * because it would recur.
+ */
+const MIN_DEAD_SHARE = 1 / 32;
+/** The cost of examining a record, in bytes moved. */
+const VISIT_COST_BYTES = 8;
+const MOVE_COST_BYTES = 32;
+/** The cost per byte of releasing a segment in ecc mode, where its bytes are verified and sent to the other members. */
+const RELEASE_COST = 1 / 4;
+
+export class Cleaner {
+  /** In ecc mode, this store's share of its node's allowance (memory/dead-byte-budget.ts). */
+  toleratedDeadBytes = 0;
+  private readonly store: PartitionStore;
+  private readonly commands: LocationCommands;
+  private readonly cap: MemoryCap;
+  private readonly placement: Placement;
+  private readonly finishesAtRest: boolean;
+  private readonly view = new RecordView();
+  /** The segment being cleaned, by number and serial; 0 for none. */
+  private victimNumber = 0;
+  private victimSerial = 0;
+  /** The victim's records before this offset have been moved. */
+  private offset = 0;
+  private movedBytesTotal = 0;
+
+  /**
+   * @param finishesAtRest Whether to tolerate more dead bytes while there are writes, leaving the rest to `stepInOne`.
+   */
+  constructor(
+    store: PartitionStore,
+    commands: LocationCommands,
+    cap: MemoryCap,
+    placement: Placement,
+    finishesAtRest = false,
+  ) {
+    this.store = store;
+    this.finishesAtRest = finishesAtRest;
+    this.commands = commands;
+    this.cap = cap;
+    this.placement = placement;
+  }
+
+  /** The bytes of records moved since the store was created, which is the cost of cleaning. */
+  get movedBytes(): number {
+    return this.movedBytesTotal;
+  }
+
+  /** The cleaner's progress, which is part of the replicated state. */
+  get position(): readonly number[] {
+    return [this.victimNumber, this.victimSerial, this.offset, this.movedBytesTotal];
+  }
+
+  restore(position: readonly number[]): void {
+    [this.victimNumber = 0, this.victimSerial = 0, this.offset = 0, this.movedBytesTotal = 0] = position;
+  }
+
+  /** Moves about `budgetBytes` if cleaning is needed. Returns false if there was less to do. */
+  step(budgetBytes: number): boolean {
+    let budget = budgetBytes;
+    while (budget > 0 && this.isWantedNow && this.cap.mayClean) {
+      const victim = this.currentVictim();
+      const spent = victim === undefined ? -1 : this.clean(victim, budget);
+      if (spent < 0) return false;
+      budget -= spent;
+    }
+    return budget <= 0;
+  }
+
+  /**
+   * Like `step`, but within one segment, for use while there are no writes. Returns false if there is nothing to do.
+   */
+  stepInOne(budgetBytes: number): boolean {
+    const isWanted = this.isWanted || this.isSparserThan(DENSE_AT_REST);
+    return this.cap.mayClean && isWanted && this.relieve(budgetBytes, MIN_DEAD_SHARE);
+  }
+
+  /**
+   * Whether `compact` is worth its moves although memory is not short. Takes time in proportion to the number of segments.
+   * @param toleratedGaps free numbers that writes are expected to fill
+   */
+  needsCompaction(toleratedGaps: number): boolean {
+    const { table } = this.store;
+    if (table.droppedCount > 0 || !this.cap.mayClean) return false;
+    const highest = this.highestSealed;
+    if (highest === undefined) return false;
+    let gaps = 0;
+    for (let number = table.layout.firstOfSize(highest.sizeBytes); number < highest.number; number++) {
+      if (table.maybe(number) === undefined) gaps++;
+    }
+    const fullSegments = table.writtenBytes / highest.sizeBytes;
+    return gaps > fullSegments * GAP_SHARE + toleratedGaps;
+  }
+
+  /**
+   * Cleans for about `budgetBytes` of moves, regardless of need, if a segment has at least `minDeadShare` dead bytes.
+   * Returns false if none has, or there is no space to move to.
+   * @param isCompacting Whether to clean only segments at least as large as the highest one, which can then move down
+   *   (`compact`).
+   */
+  relieve(budgetBytes: number, minDeadShare: number, isCompacting = false): boolean {
+    const minBytes = isCompacting ? (this.highestSealed?.sizeBytes ?? 0) : 0;
+    const victim = this.currentVictim(minDeadShare, minBytes);
+    return victim !== undefined && this.clean(victim, budgetBytes) >= 0;
+  }
+
+  /**
+   * Cleans or compacts for about `budgetBytes` of moves, if more of the store is dead or more numbers are free than
+   * these shares. Returns false if there is nothing to do.
+   */
+  shrink(budgetBytes: number, deadShare: number, gapShare: number): boolean {
+    if (this.isSparserThan(1 - deadShare) && this.relieve(budgetBytes, deadShare)) return true;
+    return this.needsCompaction(gapShare * this.store.table.count) && this.compact(budgetBytes);
+  }
+
+  /**
+   * Empties the highest-numbered segment into lower ones, about `budgetBytes` per call, even if nothing in it is dead.
+   * When all positions of a group do this, they use the same few stripes and parity memory is freed
+   * (docs/internals/replication.md). Returns false if every lower number is in use.
+   */
+  compact(budgetBytes: number): boolean {
+    const current = this.currentVictim(Infinity);
+    if (current !== undefined) return this.clean(current, budgetBytes) >= 0;
+    const { table } = this.store;
+    for (let number = table.limit - 1; number > 0; number--) {
+      const segment = table.maybe(number);
+      if (segment?.isCleanable !== true) continue;
+      // The moved records may need a segment of that size, which must have a lower number.
+      if (!this.fitsBelow(segment)) return false;
+      if (!this.store.isIntact(segment)) continue;
+      this.begin(segment);
+      return this.clean(segment, budgetBytes) >= 0;
+    }
+    return false;
+  }
+
+  /**
+   * The number of the non-local segment that `compact` would empty next, provided that this frees memory; otherwise 0.
+   */
+  get compactsElsewhere(): number {
+    const { table } = this.store;
+    if (table.droppedCount === 0) return 0;
+    for (let number = table.limit - 1; number > 0; number--) {
+      const segment = table.maybe(number);
+      if (segment?.state !== 'sealed' || !this.cap.frees(number)) continue;
+      return !segment.isRaw && this.fitsBelow(segment) ? number : 0;
+    }
+    return 0;
+  }
+
+  /**
+   * Moves everything out of sealed segment `number`, if it is local, and releases it. Returns false if that cannot be
+   * done now.
+   */
+  empty(number: number): boolean {
+    const segment = this.store.table.maybe(number);
+    if (segment?.isCleanable !== true || !this.store.isIntact(segment)) return false;
+    this.begin(segment);
+    return this.clean(segment, Infinity) >= 0;
+  }
+
+  /**
+   * Moves the live records of an open segment to one of at most half its size, if such a number is free. All members
+   * reserve memory for the full size of an open segment, which a store that has shrunk would otherwise hold forever.
+   * Returns false if there is no such segment.
+   */
+  vacateOpen(budgetBytes: number): boolean {
+    const { table } = this.store;
+    for (const head of HEADS) {
+      const number = this.placement.headOf(head);
+      if (number === 0) continue;
+      const segment = table.get(number);
+      const smaller = table.lowestFree(segment.liveBytes);
+      const sizeBytes = smaller === 0 ? Infinity : table.layout.sizeBytes(smaller);
+      if (sizeBytes * 2 > segment.sizeBytes || (segment.liveBytes > 0 && !this.cap.mayOpen(sizeBytes, true))) continue;
+      if (!this.placement.seal(head)) continue;
+      this.begin(segment);
+      this.clean(segment, budgetBytes);
+      return true;
+    }
+    return false;
+  }
+
+  private fitsBelow({ number, liveBytes, sizeBytes }: Segment): boolean {
+    if (this.placement.headOf('move') < number && this.placement.availableBytes('move') >= liveBytes) return true;
+    const { table } = this.store;
+    const lowest = table.lowestFree(sizeBytes);
+    // If no segment may be opened, moves would go to the open write segment, whatever its number.
+    return lowest !== 0 && lowest < number && this.cap.mayOpen(table.layout.sizeBytes(lowest), true);
+  }
+
+  /**
+   * Cleans one segment completely, regardless of need. Returns false if none is worth it, or there is no space to move
+   * to.
+   */
+  cleanOne(): boolean {
+    const victim = this.currentVictim();
+    return victim !== undefined && this.clean(victim, Infinity) >= 0;
+  }
+
+  /** Whether cleaning is needed while writes are arriving. */
+  private get isWantedNow(): boolean {
+    if (!this.finishesAtRest) return !this.isWithinAllowance && this.isWanted;
+    const { liveBytes, writtenBytes, layout } = this.store.table;
+    const maxDeadBytes = Math.max(
+      MIN_DEAD_SEGMENTS * layout.largestBytes,
+      liveBytes < SMALL_STORE_SEGMENTS * layout.largestBytes
+        ? writtenBytes * (1 - SMALL_STORE_DENSE)
+        : Math.min(writtenBytes * (1 - SPARSEST), this.toleratedDeadBytes),
+      writtenBytes * (1 - DENSE_WHILE_BUSY),
+    );
+    // The limit is checked last, because that queries all groups of the node.
+    if (writtenBytes - liveBytes > maxDeadBytes || this.cap.isTight) return true;
+    return this.isSparserThan(DENSE) && !this.cap.isAmple;
+  }
+
+  /** Whether a store of raft mode may keep its dead bytes. The rule applies from cluster version 9 on. */
+  private get isWithinAllowance(): boolean {
+    const {
+      cap,
+      store: { table },
+    } = this;
+    const maxBytes = RAFT_DEAD_SEGMENTS * table.layout.largestBytes;
+    if (!cap.hasLargeElements || (cap.isLimited && (cap.isTight || 2 * cap.chargedBytes > cap.maxBytes))) return false;
+    return table.writtenBytes - table.liveBytes <= maxBytes && !this.isSparserThan(SPARSEST);
+  }
+
+  private get isWanted(): boolean {
+    return this.cap.isTight || this.isSparserThan(DENSE);
+  }
+
+  private isSparserThan(liveShare: number): boolean {
+    return this.store.table.liveBytes < this.store.table.writtenBytes * liveShare;
+  }
+
+  /**
+   * The number of the non-local segment that would be cleaned next, or 0 if there is none or no cleaning is needed now.
+   */
+  get wantedElsewhere(): number {
+    if (this.store.table.droppedCount === 0 || !this.cap.mayClean || !this.isWanted) return 0;
+    // This work has no budget. Where eviction can end a shortage, nearly full segments are not worth their rebuilds.
+    const number = this.worstElsewhere(this.cap.policy === 'lru' ? 1 - DENSE : MIN_DEAD_SHARE);
+    if (number === 0) return 0;
+    const here = this.worst(({ isCleanable }) => isCleanable, MIN_DEAD_SHARE);
+    return here === undefined || deadShare(this.store.table.get(number)) > deadShare(here) ? number : 0;
+  }
+
+  /** Returns the non-local segment with the most dead bytes, if their share is at least `minDeadShare`; otherwise 0. */
+  worstElsewhere(minDeadShare: number): number {
+    return this.worst(({ state, isRaw }) => state === 'sealed' && !isRaw, minDeadShare)?.number ?? 0;
+  }
+
+  /** The sealed segment with the highest number. */
+  private get highestSealed(): Segment | undefined {
+    const { table } = this.store;
+    for (let number = table.limit - 1; number > 0; number--) {
+      const segment = table.maybe(number);
+      if (segment?.state === 'sealed') return segment;
+    }
+    return undefined;
+  }
+
+  private currentVictim(minDeadShare = MIN_DEAD_SHARE, minBytes = 0): Segment | undefined {
+    if (this.victimNumber !== 0) {
+      const current = this.store.table.maybe(this.victimNumber);
+      if (current?.serial === this.victimSerial && current.isCleanable) return current;
+      this.victimNumber = 0;
+    }
+    let victim: Segment | undefined;
+    do {
+      victim = this.worst(({ isCleanable, sizeBytes }) => isCleanable && sizeBytes >= minBytes, minDeadShare);
+      if (victim === undefined) return undefined;
+    } while (!this.store.isIntact(victim));
+    this.begin(victim);
+    return victim;
+  }
+
+  private begin(victim: Segment): void {
+    this.victimNumber = victim.number;
+    this.victimSerial = victim.serial;
+    this.offset = 0;
+  }
+
+  private worst(isOffered: (segment: Segment) => boolean, minDeadShare: number): Segment | undefined {
+    let worst: Segment | undefined;
+    let worstShare = minDeadShare;
+    for (let number = 1; number < this.store.table.limit; number++) {
+      const segment = this.store.table.maybe(number);
+      if (segment === undefined || !isOffered(segment)) continue;
+      const share = deadShare(segment);
+      if (share > worstShare) {
+        worst = segment;
+        worstShare = share;
+      }
+    }
+    return worst;
+  }
+
+  /**
+   * Moves records until `budget` is spent or the victim is released. Returns the amount spent, or -1 if there is no
+   * space or the victim is corrupt.
+   */
+  private clean(victim: Segment, budget: number): number {
+    const view = this.view;
+    let spent = MOVE_COST_BYTES;
+    while (victim.liveBytes > 0) {
+      if (spent >= budget) return spent;
+      const offset = this.offset;
+      view.read(victim.bytes, offset);
+      spent += VISIT_COST_BYTES;
+      if (!this.store.isRecordAt(victim, offset, view)) {
+        this.victimNumber = 0;
+        return -1;
+      }
+      if (victim.isLive(offset)) {
+        if (!this.moveRecord(victim, offset, view)) return -1;
+        spent += MOVE_COST_BYTES + view.sizeBytes;
+      }
+      this.offset = offset + view.sizeBytes;
+    }
+    if (this.store.checksBytes) spent += victim.length * RELEASE_COST;
+    if (this.store.isIntact(victim)) this.commands.release(victim.number);
+    this.victimNumber = 0;
+    return spent;
+  }
+
+  /**
+   * Moves the live record described by `view`. Returns false if there is no space.
+   * @param preferred With `write`, the record counts as new and goes to the write head, unless that needs memory that
+   *   moves may not use.
+   * @param spentReads The amount by which its read count decreases. In raft mode a move always resets the count.
+   */
+  moveRecord(from: Segment, offset: number, view: RecordView, preferred: Head = 'move', spentReads = 0): boolean {
+    const size = view.sizeBytes;
+    const head = this.placement.canMoveTo(preferred, size) ? preferred : 'move';
+    if (!this.placement.canPlace(head, size)) return false;
+    const target = this.placement.place(head, size);
+    const source = locationAt(from.number, offset);
+    const to = this.store.appendMove(target, source, size);
+    const reads = this.cap.isOfNode ? from.readsOf(offset) - spentReads : 0;
+    this.commands.move(to, source, this.store.tagOf(view), size);
+    if (reads > 0) this.store.table.touch(to, reads);
+    this.movedBytesTotal += size;
+    return true;
+  }
+}
+
+function deadShare({ liveBytes, length }: Segment): number {
+  return 1 - liveBytes / length;
+}

@@ -1,0 +1,294 @@
+/**
+ * This module implements active expiry: it finds expired records that no client requests, and the leftovers of a flush.
+ * Each segment remembers its earliest expiry time. Segments that are due are scanned in small slices, and then remember
+ * the next one. The time is an argument; nothing here has a clock.
+ *
+ * In ecc mode a segment is verified against its checksum before it is scanned, because a length with a flipped bit
+ * could lead anywhere. An acting primary also knows the earliest expiry times of non-local segments. `wantedElsewhere`
+ * names the one to fetch, and they are skipped until they are local. A large value that is only partly local is deleted
+ * piece by piece.
+ */
+import { sweepDueMs } from '../collections/hash-head.js';
+import type { LazyFree } from '../collections/lazy-free.js';
+import { type Location, locationAt, offsetOf, segmentOf } from '../segments/layout.js';
+import type { RemoveReason } from '../segments/location-commands.js';
+import type { PartitionStore } from '../segments/partition-store.js';
+import { RECORD_HASH_HEAD, RECORD_LAZY_FREE, RecordView } from '../segments/record.js';
+import type { Segment } from '../segments/segment.js';
+import type { Values } from '../segments/values.js';
+
+const VISIT_COST_BYTES = 16;
+const REMOVE_COST_BYTES = 64;
+/**
+ * A segment with a lazy-free record stays due at this interval, so that any node that receives it from here finds the
+ * record too (I26).
+ */
+const REMAINS_AGAIN_MS = 1_000;
+
+export class Expirer {
+  private readonly store: PartitionStore;
+  private readonly partialDeletes: PartialDeletes;
+  private readonly values: Values;
+  private readonly remains: LazyFree;
+  private readonly view = new RecordView();
+  /**
+   * The segment being scanned, by number and serial. The number is kept afterwards, and the search continues from
+   * there.
+   */
+  private segmentNumber = 0;
+  private segmentSerial = 0;
+  /** Live records before this offset do not expire before `soonestMs`. */
+  private offset = 0;
+  private soonestMs = Infinity;
+
+  constructor(store: PartitionStore, partialDeletes: PartialDeletes, values: Values) {
+    this.values = values;
+    this.remains = values.remains;
+    this.store = store;
+    this.partialDeletes = partialDeletes;
+  }
+
+  get position(): readonly number[] {
+    return [this.segmentNumber, this.segmentSerial, this.offset, this.soonestMs];
+  }
+
+  restore(position: readonly number[]): void {
+    [this.segmentNumber = 0, this.segmentSerial = 0, this.offset = 0, this.soonestMs = Infinity] = position;
+    this.store.nothingDueBeforeMs = 0;
+  }
+
+  /** Restarts the scan, because the part already scanned may hold something that has now expired. */
+  restartFromScratch(): void {
+    this.segmentSerial = 0;
+  }
+
+  /** Returns whether `step` may find something. Usually this is known without examining each segment. */
+  isDueAt(nowMs: number): boolean {
+    return this.remains.isDue || (nowMs >= this.store.nothingDueBeforeMs && this.dueMs <= nowMs);
+  }
+
+  /**
+   * The time before which no value expires, or Infinity if none ever does. It may be too early until the segment
+   * concerned has been scanned.
+   */
+  get dueMs(): number {
+    if (this.remains.isDue) return 0;
+    let soonest = Infinity;
+    for (const segment of this.store.table.all()) {
+      if (segment.isRaw) soonest = Math.min(soonest, this.dueIn(segment));
+    }
+    return soonest;
+  }
+
+  /**
+   * Returns the number of a non-local segment to fetch, or 0 if there is none. It is one with the rest of a partly
+   * deleted value, or else the one that is known to have had an expired value longest at `nowMs`.
+   * @param isWorthIt Returns whether the segment with that number is worth fetching.
+   */
+  wantedElsewhere(nowMs: number, isWorthIt: (number: number) => boolean): number {
+    const { table } = this.store;
+    if (table.droppedCount === 0) return 0;
+    const begun = this.partialDeletes.wantedElsewhere || this.remains.wantedElsewhere;
+    if (begun !== 0) return begun;
+    let soonest = nowMs;
+    let wanted = 0;
+    for (const segment of table.all()) {
+      const dueMs = this.dueIn(segment);
+      if (segment.state !== 'sealed' || segment.isRaw || dueMs > soonest) continue;
+      if (!isWorthIt(segment.number)) continue;
+      soonest = dueMs;
+      wanted = segment.number;
+    }
+    return wanted;
+  }
+
+  /**
+   * Scans about `budgetBytes` further, removing what has expired at `nowMs`. Returns the bytes that have become dead.
+   */
+  step(nowMs: number, budgetBytes: number): number {
+    let budget = budgetBytes;
+    let freed = budget > 0 ? this.partialDeletes.step() + this.remains.step(budget) : 0;
+    while (budget > 0 && nowMs >= this.store.nothingDueBeforeMs) {
+      const segment = this.currentSegment() ?? this.findDue(nowMs);
+      if (segment === undefined) return freed;
+      const view = this.view;
+      while (budget > 0 && this.offset < segment.length) {
+        const offset = this.offset;
+        view.read(segment.bytes, offset);
+        this.offset += view.sizeBytes;
+        budget -= VISIT_COST_BYTES;
+        const isFlushed = this.store.isFlushed(view);
+        if (view.hasExpiringFields && !isFlushed && segment.isLive(offset)) {
+          if (!this.store.isRecordAt(segment, offset, view)) {
+            this.segmentSerial = 0;
+            return freed;
+          }
+          budget -= REMOVE_COST_BYTES;
+          this.reportIfDue(view, nowMs);
+        }
+        if ((view.expiresAtMs === 0 && !isFlushed) || !segment.isLive(offset)) continue;
+        if (isFlushed || view.expiresAtMs <= nowMs) {
+          if (!this.store.isRecordAt(segment, offset, view)) {
+            this.segmentSerial = 0;
+            return freed;
+          }
+          if (view.kind === RECORD_LAZY_FREE) {
+            this.remains.note(this.store.tagOf(view), view);
+            this.soonestMs = Math.min(this.soonestMs, nowMs + REMAINS_AGAIN_MS);
+            continue;
+          }
+          const location = locationAt(segment.number, offset);
+          const reason = isFlushed ? 'delete' : 'expire';
+          freed += this.partialDeletes.end(this.store.tagOf(view), location, view, reason);
+          budget -= REMOVE_COST_BYTES;
+        } else if (view.expiresAtMs < this.soonestMs) {
+          this.soonestMs = view.expiresAtMs;
+        }
+      }
+      if (this.offset < segment.length) return freed;
+      segment.soonestExpiryMs = this.soonestMs;
+      this.store.flushedIn.delete(segment.number);
+      this.segmentSerial = 0;
+    }
+    return freed;
+  }
+
+  /** A hash that is due for a sweep keeps its segment due, until the sweep has replaced its first record. */
+  private reportIfDue(view: RecordView, nowMs: number): void {
+    const dueMs = sweepDueMs(view);
+    if (dueMs <= nowMs) this.values.keyEvents?.watch.onSweepDue(view.key());
+    this.soonestMs = Math.min(this.soonestMs, dueMs <= nowMs ? nowMs + REMAINS_AGAIN_MS : dueMs);
+  }
+
+  private dueIn({ number, soonestExpiryMs }: Segment): number {
+    return this.store.flushedIn.has(number) ? 0 : soonestExpiryMs;
+  }
+
+  private currentSegment(): Segment | undefined {
+    if (this.segmentSerial === 0) return undefined;
+    const segment = this.store.table.maybe(this.segmentNumber);
+    return segment?.serial === this.segmentSerial && segment.isRaw ? segment : undefined;
+  }
+
+  /**
+   * Returns the next segment that may hold expired records, searching in number order from the last position and
+   * wrapping around. The order must not depend on the table's capacity, which differs after a restore.
+   */
+  private findDue(nowMs: number): Segment | undefined {
+    const { limit } = this.store.table;
+    const first = Math.min(this.segmentNumber + 1, limit);
+    let soonest = Infinity;
+    let hasFlushed = this.partialDeletes.isInProgress;
+    for (let step = 0; step < limit; step++) {
+      const number = (first + step) % limit;
+      const segment = this.store.table.maybe(number);
+      hasFlushed ||= segment !== undefined && this.store.flushedIn.has(number);
+      if (segment?.isRaw !== true) continue;
+      if (this.dueIn(segment) <= nowMs) {
+        if (segment.state === 'sealed' && !this.store.isIntact(segment)) continue;
+        this.segmentNumber = number;
+        this.segmentSerial = segment.serial;
+        this.offset = 0;
+        this.soonestMs = Infinity;
+        return segment;
+      }
+      soonest = Math.min(soonest, segment.soonestExpiryMs);
+    }
+    this.store.nothingDueBeforeMs = soonest;
+    if (!hasFlushed && this.store.liveFrom > 0) this.store.flush(0);
+    return undefined;
+  }
+}
+
+interface Begun {
+  /** The location of the head. */
+  readonly location: Location;
+  /** The serial of the head's segment. Numbers are reused, but serials are not. */
+  readonly serial: number;
+  readonly reason: RemoveReason;
+}
+
+/**
+ * Deletes values that may be only partly local, as a large value may be in ecc mode. Such a value is deleted piece by
+ * piece. The local fragments go immediately, after which the value no longer exists (`Values.isBroken`). The others go
+ * as their segments arrive, and the head goes last because it describes the rest. `wantedElsewhere` names the next
+ * segment.
+ *
+ * The deletes in progress are known only here. A head that has been moved, or that another primary has inherited, is
+ * found again by expiry or eviction like any other.
+ */
+export class PartialDeletes {
+  private readonly store: PartitionStore;
+  private readonly values: Values;
+  private readonly view = new RecordView();
+  private begun: Begun[] = [];
+  /** The number of the segment that the first partial delete waits for, or 0 if unknown. */
+  private awaited = 0;
+
+  constructor(store: PartitionStore, values: Values) {
+    this.store = store;
+    this.values = values;
+  }
+
+  /**
+   * Deletes the local parts of the value whose first record is `view` at `location`. Returns the bytes that have become
+   * dead.
+   */
+  end(tag: number, location: Location, view: RecordView, reason: RemoveReason): number {
+    // The remains of a collection are freed by collections/lazy-free.ts.
+    const endsAtOnce = view.kind === RECORD_HASH_HEAD || this.values.isWhole(view);
+    if (endsAtOnce) return this.values.remove(tag, location, view, reason);
+    const { serial } = this.store.table.get(segmentOf(location));
+    this.begun.push({ location, serial, reason });
+    return this.values.removeFragments(view, reason);
+  }
+
+  /** Continues the deletes in progress as far as their bytes are now local. Returns the bytes that have become dead. */
+  step(): number {
+    if (this.begun.length === 0 || this.store.table.maybe(this.awaited)?.isRaw === false) return 0;
+    const before = this.begun;
+    this.begun = [];
+    this.awaited = 0;
+    let freed = 0;
+    for (const each of before) {
+      if (!this.isThere(each)) continue;
+      if (this.readHead(each)) freed += this.end(this.store.tagOf(this.view), each.location, this.view, each.reason);
+      else this.begun.push(each);
+    }
+    return freed;
+  }
+
+  get isInProgress(): boolean {
+    return this.begun.length > 0;
+  }
+
+  /** The number of a non-local segment that a delete in progress needs, or 0 if there is none. */
+  get wantedElsewhere(): number {
+    this.awaited = this.firstMissing();
+    return this.awaited;
+  }
+
+  private firstMissing(): number {
+    while (this.begun[0] !== undefined) {
+      const [first] = this.begun;
+      if (this.isThere(first)) {
+        if (!this.readHead(first)) return segmentOf(first.location);
+        return this.values.missingSegment(this.view);
+      }
+      this.begun.shift();
+    }
+    return 0;
+  }
+
+  /** Returns whether the head is still at its location. Its bytes may not be available locally. */
+  private isThere({ location, serial }: Begun): boolean {
+    const segment = this.store.table.maybe(segmentOf(location));
+    return segment?.serial === serial && segment.isLive(offsetOf(location));
+  }
+
+  private readHead({ location }: Begun): boolean {
+    if (!this.store.table.get(segmentOf(location)).isRaw) return false;
+    this.store.readAt(location, this.view);
+    return true;
+  }
+}

@@ -1,0 +1,275 @@
+/**
+ * This module implements the memory limit: what is counted, how much of it live records may fill, and when a segment
+ * may be opened. It counts only what follows from the executed commands (segments with their bitmaps, and index
+ * entries), so that replicas decide alike. Memory that a pool keeps idle or a pin keeps alive is reported, but affects
+ * no decision.
+ *
+ * Part of the limit is reserved: one segment, so that cleaning always has somewhere to move records, and a share for
+ * dead bytes, without which cleaning would move almost everything to gain almost nothing.
+ */
+import type { PartitionStore } from '../segments/partition-store.js';
+import { segmentCharge } from '../segments/segment.js';
+import type { EvictionPolicy } from './eviction-policy.js';
+
+/**
+ * The maximum share of the segment budget that live records may fill, excluding the two open segments and the one
+ * reserved for moves.
+ */
+const MAX_LIVE_SHARE = 0.9;
+/** Consumers may exceed the limit of live records by this share of it, which is less than half of what is left for dead bytes. */
+const CONSUMER_RESERVE_SHARE = 0.04;
+/**
+ * The reserve that moves must leave, in segments. It covers the growth of the index before the next segment is opened,
+ * which is less than half a segment.
+ */
+const MOVE_RESERVES = 0.5;
+/** The reserve that writes must leave, which also includes one segment to move records to. */
+const WRITE_RESERVES = 1.5;
+/** The maximum index bytes per key at steady load. */
+const INDEX_BYTES_PER_ENTRY = 12;
+/** The allowance for a small index, which is rounded up to pages and grows ahead of need. */
+const INDEX_SLACK_BYTES = 64 * 1024;
+const INDEX_FIXED_BYTES = 4096;
+
+/** A store's memory limit and eviction policy. */
+export interface MemoryRules {
+  /** The limit on everything that is counted, or Infinity for no limit. */
+  readonly maxBytes: number;
+  readonly policy: EvictionPolicy;
+  /**
+   * In ecc mode, how far a resync may exceed `maxBytes`. It is defined once a limit has been set at run time, because
+   * the cluster may then hold more than the limit allows. It is not logged.
+   */
+  readonly ceilingBytes?: number | undefined;
+  /**
+   * With `lru`, multi-record values stay while they are in use (evictor.ts). This is a flag because replicas must
+   * decide alike, and those of release 0.2.0 lack the behaviour.
+   */
+  readonly keepsLarge?: true;
+  /**
+   * Collections may have any size, are deleted by removing their heads, and are evicted last. It applies from cluster
+   * version 5 on, and stays in force once set.
+   */
+  readonly knowsCollections?: true;
+  /**
+   * Collections have small buckets and a page table (collections/bucket-tables.ts). It applies from cluster version 8 on,
+   * requires `knowsCollections`, and stays in force once set.
+   */
+  readonly hasSmallRecords?: true;
+  /**
+   * Large fields have overflow records (collections/overflow.ts), and extend the limit of a transaction. It applies from
+   * cluster version 9 on, requires `hasSmallRecords`, and stays in force once set.
+   */
+  readonly hasLargeElements?: true;
+  /**
+   * An append to a large string is a patch (segments/patches.ts). It applies from cluster version 10 on, requires
+   * `hasLargeElements`, and stays in force once set.
+   */
+  readonly patchesAppends?: true;
+}
+
+/** The share of `liveLimitBytes` up to which a store has headroom. */
+const HEADROOM_SHARE = 0.8;
+
+export const NO_CAP: MemoryRules = { maxBytes: Infinity, policy: 'noeviction' };
+
+export function sameRules(a: MemoryRules, b: MemoryRules): boolean {
+  return (
+    a.maxBytes === b.maxBytes &&
+    a.policy === b.policy &&
+    a.keepsLarge === b.keepsLarge &&
+    a.knowsCollections === b.knowsCollections &&
+    a.hasSmallRecords === b.hasSmallRecords &&
+    a.hasLargeElements === b.hasLargeElements &&
+    a.patchesAppends === b.patchesAppends
+  );
+}
+
+/**
+ * The memory that all stores of a node share in ecc mode. Writes are admitted before they start
+ * (memory/node-memory.ts), so a store only has to ask what cleaning may do.
+ */
+export interface SharedMemory {
+  /** The node's eviction policy, which may change at any time. */
+  readonly policy: EvictionPolicy;
+  /** Whether memory is so low on some node that cleaning should run ahead of need. */
+  readonly isTight: boolean;
+  /** Whether so much memory is free that cleaning may be deferred. */
+  readonly isAmple: boolean;
+  /** Whether cleaning may continue now. If not, the work that it has triggered must finish first. */
+  readonly mayClean: boolean;
+  /** Whether memory is about to be freed, so that there will be space for moves even if there is none now. */
+  readonly isReleasing: boolean;
+  /** Whether a segment of `sizeBytes` may be opened to move records to. */
+  mayOpenForMoves(sizeBytes: number): boolean;
+  /** Returns whether releasing sealed segment `number` frees memory at this node. */
+  frees(number: number): boolean;
+  /** Returns whether a segment sealed under `number` shares a parity shard that already exists on this node. */
+  isShared(number: number): boolean;
+}
+
+export class MemoryCap {
+  /** See `MemoryRules.keepsLarge`. */
+  keepsLarge = false;
+  /** See `MemoryRules.knowsCollections`. */
+  knowsCollections = false;
+  /** See `MemoryRules.hasSmallRecords`. */
+  hasSmallRecords = false;
+  /** See `MemoryRules.hasLargeElements`. */
+  hasLargeElements = false;
+  /** See `MemoryRules.patchesAppends`. */
+  patchesAppends = false;
+  /**
+   * True in ecc mode, where one replica decides for all. In raft mode each replica decides, and must agree with earlier
+   * releases. `share` sets it.
+   */
+  isOfNode = false;
+  /** In raft mode, the growth that staged batches have been admitted for. Other writes cannot take it. */
+  reservedBytes = 0;
+  private readonly store: PartitionStore;
+  private limit = Infinity;
+  private ownPolicy: EvictionPolicy = 'noeviction';
+  /**
+   * While usage exceeds a lowered memory limit, the lowest usage since the limit was lowered; otherwise 0. The new
+   * limit is approached gradually with subsequent writes, not in one long pause.
+   */
+  private descent = 0;
+  private shared: SharedMemory | undefined;
+
+  constructor(store: PartitionStore) {
+    this.store = store;
+  }
+
+  /** A store that shares its node's memory goes by the node's policy. */
+  get policy(): EvictionPolicy {
+    return this.shared?.policy ?? this.ownPolicy;
+  }
+
+  set policy(policy: EvictionPolicy) {
+    this.ownPolicy = policy;
+  }
+
+  /** The memory limit in bytes, or Infinity if there is none. */
+  get maxBytes(): number {
+    return this.limit;
+  }
+
+  /** The interim limit while usage descends to a lowered one. It is part of the replicated state. */
+  get descentBytes(): number {
+    return this.descent;
+  }
+
+  get isLimited(): boolean {
+    return this.limit !== Infinity;
+  }
+
+  /** The bytes currently counted towards the limit. */
+  get chargedBytes(): number {
+    return this.store.table.chargedBytes + indexCharge(this.store.index.size);
+  }
+
+  /** The bytes that live records may fill. Writes beyond this evict or are refused. */
+  get liveLimitBytes(): number {
+    const budget = this.segmentBudget(this.limit);
+    return Math.max(0, Math.floor((budget - 3 * this.moveReserve(budget)) * MAX_LIVE_SHARE) - this.reservedBytes);
+  }
+
+  /** Bytes by which the writes of consumers may exceed `liveLimitBytes`. Replicas decide by it, so it is a part of the log format. */
+  get consumerReserveBytes(): number {
+    return Math.floor(this.liveLimitBytes * CONSUMER_RESERVE_SHARE);
+  }
+
+  /** Delegates the memory accounting to `shared` from now on. */
+  share(shared: SharedMemory): void {
+    this.shared = shared;
+    this.isOfNode = true;
+  }
+
+  /** Whether cleaning may continue now. */
+  get mayClean(): boolean {
+    return this.shared?.mayClean !== false;
+  }
+
+  /** Whether memory is about to be freed, so that there will be space for moves even if there is none now. */
+  get isReleasing(): boolean {
+    return this.shared?.isReleasing === true;
+  }
+
+  /** Returns whether releasing sealed segment `number` frees memory at this node. */
+  frees(number: number): boolean {
+    return this.shared?.frees(number) !== false;
+  }
+
+  /** Returns whether a segment sealed under `number` shares a parity shard that already exists on this node. */
+  isShared(number: number): boolean {
+    return this.shared?.isShared(number) === true;
+  }
+
+  setMaxBytes(maxBytes: number): void {
+    this.limit = maxBytes;
+    this.descent = this.chargedBytes > maxBytes ? this.chargedBytes : 0;
+  }
+
+  restore(maxBytes: number, policy: EvictionPolicy, descentBytes: number): void {
+    this.limit = maxBytes;
+    this.policy = policy;
+    this.descent = descentBytes;
+  }
+
+  /** Accounts for freed memory while usage is above a lowered limit. */
+  settle(): void {
+    if (this.descent === 0) return;
+    const charged = this.chargedBytes;
+    if (charged <= this.limit) this.descent = 0;
+    else if (charged < this.descent) this.descent = charged;
+  }
+
+  /**
+   * Returns whether a segment of `sizeBytes` may be opened. Moves may use the memory reserved for them, and writes may
+   * not.
+   */
+  mayOpen(sizeBytes: number, forMoves: boolean): boolean {
+    if (!this.isLimited) return !forMoves || this.shared?.mayOpenForMoves(sizeBytes) !== false;
+    let budget = this.segmentBudget(this.limit);
+    const reserve = this.moveReserve(budget);
+    if (this.descent > 0) budget = Math.max(budget, this.segmentBudget(this.descent) + WRITE_RESERVES * reserve);
+    return (
+      this.store.table.chargedBytes + segmentCharge(sizeBytes) <=
+      budget - (forMoves ? MOVE_RESERVES : WRITE_RESERVES) * reserve
+    );
+  }
+
+  /** Whether memory is so low that cleaning should run ahead of need. */
+  get isTight(): boolean {
+    if (!this.isLimited) return this.shared?.isTight === true;
+    const budget = this.segmentBudget(this.limit);
+    return this.store.table.chargedBytes + 2 * this.moveReserve(budget) > budget;
+  }
+
+  /** Whether so much memory is free that cleaning may be deferred. */
+  get isAmple(): boolean {
+    return this.shared?.isAmple !== false;
+  }
+
+  /** Whether the live data may grow a little without any risk of eviction or refusal. */
+  get hasHeadroom(): boolean {
+    return this.isLimited
+      ? this.store.table.liveBytes < HEADROOM_SHARE * this.liveLimitBytes
+      : this.isAmple && !this.isTight;
+  }
+
+  private segmentBudget(limit: number): number {
+    return Math.max(0, limit - indexCharge(this.store.index.size));
+  }
+
+  /** Returns the size of the segment that is reserved for moves. */
+  private moveReserve(budget: number): number {
+    if (budget === Infinity) return 0;
+    return segmentCharge(this.store.table.layout.sizeAtBytes(budget));
+  }
+}
+
+function indexCharge(entries: number): number {
+  const bytes = entries * INDEX_BYTES_PER_ENTRY;
+  return INDEX_FIXED_BYTES + bytes + Math.min(bytes, INDEX_SLACK_BYTES);
+}

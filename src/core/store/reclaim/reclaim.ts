@@ -1,0 +1,120 @@
+/**
+ * This module incrementally frees memory in a store that shares it with others (ecc mode), cheapest method first. It
+ * removes expired values, cleans segments, evicts values according to the policy, and finally moves records down from
+ * the highest segments and out of open segments that are much too large. When memory is needed by other members, which
+ * hold this store's parity and regain memory only in whole stripes, the highest segments come before evictions, which
+ * then free space below them.
+ *
+ * An acting primary has dropped the bytes of the segments that it has folded. The segment that it would process next is
+ * fetched for it: `wantedElsewhere` names it, and `stepIn` does the work. That is worth its cost only if the release
+ * frees memory at this very node (`MemoryCap.frees`).
+ */
+import { assertNever } from '../../../base/assert.js';
+import type { Cleaner } from './cleaner.js';
+import type { EvictionPolicy } from './eviction-policy.js';
+import type { Evictor } from './evictor.js';
+import type { Expirer } from './expirer.js';
+import type { MemoryCap } from './memory-cap.js';
+import type { SpaceAllocator } from './space-allocator.js';
+
+/** The minimum dead share of a segment that is cleaned only to free memory. */
+const MIN_RELIEF_SHARE = 1 / 32;
+/**
+ * The minimum dead share when there is an eviction policy, because evicting is cheaper than moving nearly everything.
+ */
+const EVICTION_DEAD_SHARE = 1 / 8;
+/** The share of free segment numbers above which a store compacts its stripes for members that are short of memory. */
+export const COMPACTED_GAP_SHARE = 1 / 32;
+/** The expiry budget in a segment that was fetched for expiry, which amounts to a pause of a few milliseconds. */
+const SEGMENT_BUDGET_BYTES = 512 * 1024;
+
+/** Returns the share of dead bytes that is not worth cleaning, even if memory is short. */
+export function toleratedDeadShare(policy: EvictionPolicy): number {
+  return policy === 'noeviction' ? MIN_RELIEF_SHARE : EVICTION_DEAD_SHARE;
+}
+
+/** A non-local segment and the purpose for which it is needed. */
+export interface WantedSegment {
+  readonly number: number;
+  readonly for: 'expiry' | 'eviction' | 'emptying';
+}
+
+/** Describes which node is short of memory, and what else can free some. */
+export interface ReliefTerms {
+  /** Whether no other partition of this node can free memory. */
+  readonly isLastResort?: boolean;
+  /** Whether the shortage is at the holders of this store's parity rather than at this node. */
+  readonly isForMembers?: boolean;
+  /** Whether eviction is ruled out, because other values must go first or enough bytes are dead. */
+  readonly onlyCleans?: boolean;
+}
+
+export interface ReclaimDeps {
+  readonly cap: MemoryCap;
+  readonly cleaner: Cleaner;
+  readonly expirer: Expirer;
+  readonly evictor: Evictor;
+  readonly allocator: SpaceAllocator;
+}
+
+export class Reclaim {
+  private readonly deps: ReclaimDeps;
+
+  constructor(deps: ReclaimDeps) {
+    this.deps = deps;
+  }
+
+  /** Does about `budgetBytes` of work on local segments. Returns false if that gains nothing. */
+  step(
+    nowMs: number,
+    budgetBytes: number,
+    { isLastResort = false, isForMembers = false, onlyCleans = false }: ReliefTerms,
+  ): boolean {
+    const { cap, cleaner, expirer, allocator } = this.deps;
+    if (expirer.step(nowMs, budgetBytes) > 0) return true;
+    if (cleaner.relieve(budgetBytes, this.minDeadShare, isForMembers)) return true;
+    if (onlyCleans) return false;
+    if (isForMembers && cleaner.compact(budgetBytes)) return true;
+    if (allocator.evictBytes(budgetBytes, isLastResort) > 0 || cap.isReleasing) return true;
+    return cleaner.compact(budgetBytes) || cleaner.vacateOpen(budgetBytes);
+  }
+
+  /**
+   * Returns the non-local segment that would be processed next. Call it, under the same terms, when `step` gains
+   * nothing.
+   * @param mayEmpty Whether there is space to move records to.
+   */
+  wantedElsewhere(nowMs: number, isLastResort: boolean, mayEmpty: boolean): WantedSegment | undefined {
+    const { cap, cleaner, expirer, evictor } = this.deps;
+    const expired = expirer.wantedElsewhere(nowMs, (number) => cap.frees(number));
+    if (expired !== 0) return { number: expired, for: 'expiry' };
+    const dead = mayEmpty ? cleaner.worstElsewhere(this.minDeadShare) : 0;
+    if (dead !== 0) return { number: dead, for: 'emptying' };
+    const evictable = evictor.wantedElsewhere(isLastResort);
+    if (evictable !== 0) return { number: evictable, for: 'eviction' };
+    const high = mayEmpty ? cleaner.compactsElsewhere : 0;
+    return high === 0 ? undefined : { number: high, for: 'emptying' };
+  }
+
+  /** Does the work that the segment was fetched for, if it is local. */
+  stepIn(wanted: WantedSegment, nowMs: number): void {
+    const { cleaner, expirer, evictor } = this.deps;
+    switch (wanted.for) {
+      case 'expiry':
+        expirer.step(nowMs, SEGMENT_BUDGET_BYTES);
+        return;
+      case 'eviction':
+        evictor.evictFrom(wanted.number);
+        return;
+      case 'emptying':
+        cleaner.empty(wanted.number);
+        return;
+      default:
+        assertNever(wanted.for, 'wanted segment');
+    }
+  }
+
+  private get minDeadShare(): number {
+    return toleratedDeadShare(this.deps.cap.policy);
+  }
+}

@@ -1,0 +1,214 @@
+/**
+ * This module ensures that a value may be added and that its records can be placed. It drops expired values, cleans
+ * segments, and evicts values as far as the policy allows. Otherwise the write is refused before anything has changed.
+ */
+import { DcacheError } from '../../../base/errors.js';
+import { MAX_SEGMENTS, PAGE_BYTES } from '../segments/layout.js';
+import type { PartitionStore } from '../segments/partition-store.js';
+import type { Placement } from '../segments/placement.js';
+import type { Values } from '../segments/values.js';
+import type { Cleaner } from './cleaner.js';
+import type { Evictor } from './evictor.js';
+import type { Expirer } from './expirer.js';
+import type { MemoryCap } from './memory-cap.js';
+
+/** The bytes that expiry scans to free space for a value that does not fit. */
+const EXPIRY_SCAN_BYTES = 64 * 1024;
+/** The minimum bytes that one write evicts before it is admitted under a lowered limit. */
+const MIN_DESCENT_BYTES = 64 * 1024;
+/** The maximum number of segments that one write cleans before it evicts or is refused. */
+const MAX_CLEANINGS = 32;
+
+/** The parts of a store that are needed to free space. */
+export interface SpaceAllocatorDeps {
+  readonly partition: PartitionStore;
+  readonly cap: MemoryCap;
+  readonly placement: Placement;
+  readonly cleaner: Cleaner;
+  readonly values: Values;
+  readonly expirer: Expirer;
+  readonly evictor: Evictor;
+}
+
+export class SpaceAllocator {
+  private readonly deps: SpaceAllocatorDeps;
+  /** Set while writes that were admitted together are in progress. Only `asPromised` changes it. */
+  isPromised = false;
+
+  constructor(deps: SpaceAllocatorDeps) {
+    this.deps = deps;
+  }
+
+  /** Ensures that a value of `totalBytes` for `key` may be added to the live data. */
+  admit(totalBytes: number, tag: number, key: Uint8Array, nowMs: number): void {
+    const { partition, cap, values } = this.deps;
+    if (!cap.isLimited || this.isPromised) return;
+    const limit = cap.liveLimitBytes;
+    if (partition.table.liveBytes + totalBytes <= limit) return;
+    this.deps.expirer.step(nowMs, EXPIRY_SCAN_BYTES);
+    const old = partition.find(tag, key, 0, key.length);
+    const oldExpires = partition.found.expiresAtMs > 0;
+    const oldBytes = old === 0 ? 0 : values.storedBytes(tag, old, partition.found);
+    this.reclaimFor(totalBytes - oldBytes, totalBytes, oldExpires ? 0 : oldBytes);
+  }
+
+  /** Ensures that the live data may grow by `bytes`. */
+  admitGrowth(bytes: number, nowMs: number): void {
+    const { partition, cap, expirer } = this.deps;
+    if (!cap.isLimited || this.isPromised || partition.table.liveBytes + bytes <= cap.liveLimitBytes) return;
+    expirer.step(nowMs, EXPIRY_SCAN_BYTES);
+    this.reclaimFor(bytes, bytes, 0);
+  }
+
+  /**
+   * Like `admitGrowth`, but if no space can be freed, live records may exceed their limit by the reserve for consumers.
+   */
+  admitConsumerGrowth(bytes: number, nowMs: number): void {
+    const { partition, cap } = this.deps;
+    try {
+      this.admitGrowth(bytes, nowMs);
+    } catch (error) {
+      const isFull = error instanceof DcacheError && error.code === 'STORE_FULL';
+      if (!isFull || partition.table.liveBytes + bytes > cap.liveLimitBytes + cap.consumerReserveBytes) throw error;
+    }
+  }
+
+  /** @param freedBytes The size of the data without a TTL that this write removes. */
+  private reclaimFor(growth: number, neededBytes: number, freedBytes: number): void {
+    const { partition, cap, values } = this.deps;
+    const limit = cap.liveLimitBytes;
+    if (growth <= 0) return;
+    const enough = Math.max(limit, partition.table.liveBytes) - growth;
+    while (partition.table.liveBytes > enough && values.remains.isDue) values.remains.step(EXPIRY_SCAN_BYTES);
+    if (partition.table.liveBytes + growth <= limit || values.remains.isDue) return;
+    const { policy } = cap;
+    if (policy === 'noeviction') throw this.fullError(neededBytes);
+    const stays = policy === 'lru' ? 0 : partition.table.liveBytes - values.expiringBytes - freedBytes;
+    if (stays + neededBytes > limit) throw this.fullError(neededBytes);
+    this.evictTo(limit - growth, Math.max(MIN_DESCENT_BYTES, 2 * neededBytes));
+  }
+
+  /** Evicts values until at most `limit` bytes are live, `budgetBytes` are spent, or nothing is left to evict. */
+  evictTo(limit: number, budgetBytes: number): void {
+    let freed = 0;
+    while (this.deps.partition.table.liveBytes > limit && freed < budgetBytes) {
+      const bytes = this.evict();
+      if (bytes === 0) return;
+      freed += bytes;
+    }
+  }
+
+  /**
+   * Evicts about `budgetBytes` of values, as far as the policy allows, and returns the bytes that have become dead. It
+   * moves recently read records up to about the size of the segment that the store opens next, and beyond that evicts
+   * them too. All moves are in the log at the same time, which has little space (memory/memory-reserve.ts), and
+   * writes wait for them.
+   * @param isLastResort Whether no other partition of this node has anything to evict.
+   */
+  evictBytes(budgetBytes: number, isLastResort: boolean): number {
+    const { cleaner, partition } = this.deps;
+    const { layout, writtenBytes } = partition.table;
+    const maxMoved = cleaner.movedBytes + layout.sizeAtBytes(writtenBytes);
+    let freed = 0;
+    while (freed < budgetBytes) {
+      const bytes = this.evict(isLastResort, maxMoved - cleaner.movedBytes);
+      if (bytes === 0) break;
+      freed += bytes;
+    }
+    return freed + this.deps.evictor.finishSegment(freed, maxMoved - cleaner.movedBytes);
+  }
+
+  private evict(isLastResort = false, maxTouched?: number): number {
+    // No live value is evicted while the remains of a deleted one can be freed.
+    const { remains } = this.deps.values;
+    if (remains.isDue) return Math.max(1, remains.step(EXPIRY_SCAN_BYTES));
+    switch (this.deps.cap.policy) {
+      case 'noeviction':
+        return 0;
+      case 'lru':
+        return this.deps.evictor.evictColdest(isLastResort, maxTouched);
+      case 'ttl':
+      case 'volatile-lru':
+        return this.deps.evictor.evictSoonest(isLastResort);
+    }
+  }
+
+  /** Ensures that a record of `sizeBytes` can be placed. */
+  makeSpace(sizeBytes: number): void {
+    let cleanings = 0;
+    let freed = 0;
+    while (!this.deps.placement.canPlace('write', sizeBytes)) {
+      if (cleanings++ < MAX_CLEANINGS && this.deps.cleaner.cleanOne()) continue;
+      if (this.isPromised && this.deps.partition.table.lowestFree(sizeBytes) !== 0) return;
+      const bytes = this.evict();
+      if (bytes === 0) throw this.fullError(sizeBytes);
+      freed += bytes;
+      if (freed >= sizeBytes) cleanings = freed = 0;
+    }
+  }
+
+  /**
+   * Ensures that records totalling `bytes` can be placed consecutively, without any eviction in between.
+   * @param largestBytes The size of the largest record.
+   */
+  makeSpaceForAll(bytes: number, largestBytes: number): void {
+    const { partition, placement, cap } = this.deps;
+    const segmentBytes = partition.table.layout.largestBytes;
+    // A single segment for all records might be much larger than the reservation.
+    if (this.isPromised && cap.isLimited && partition.table.limit + bytes / PAGE_BYTES < MAX_SEGMENTS) return;
+    if (bytes <= segmentBytes) {
+      this.makeSpace(bytes);
+      return void placement.place('write', bytes);
+    }
+    // Each segment may waste almost one record at its end.
+    const segments = Math.ceil(bytes / (segmentBytes - largestBytes)) + 1;
+    const canPlaceAll = (): boolean =>
+      partition.table.limit + segments <= MAX_SEGMENTS && cap.mayOpen(segments * segmentBytes, false);
+    let cleanings = 0;
+    while (!canPlaceAll()) {
+      if (cleanings++ < MAX_CLEANINGS && this.deps.cleaner.cleanOne()) continue;
+      if (this.evict() === 0) throw this.fullError(bytes);
+    }
+  }
+
+  /**
+   * Ensures that records of about `bytes` can be written. Call it before `asPromised`.
+   * @param largestBytes The maximum size of one value among them.
+   */
+  promise(bytes: number, largestBytes: number): void {
+    const { partition, placement, cap, cleaner } = this.deps;
+    if (!cap.isLimited) return;
+    const { layout } = partition.table;
+    const forLargest = layout.sizeBytes(layout.firstOfSize(Math.min(largestBytes, layout.largestBytes)));
+    // The last record may open a segment of its own, and cleaning needs its whole reserve.
+    const neededBytes = bytes + Math.max(forLargest, layout.sizeAtBytes(cap.maxBytes));
+    let [cleanings, freed] = [0, 0];
+    while (placement.availableBytes('write') < bytes && !cap.mayOpen(neededBytes, false)) {
+      if (cleanings++ < MAX_CLEANINGS && cleaner.cleanOne()) continue;
+      const ended = this.evict();
+      if (ended === 0) throw this.fullError(bytes);
+      freed += ended;
+      if (freed >= bytes) cleanings = freed = 0;
+    }
+  }
+
+  /** Runs `work` so that none of its writes is refused and nothing is evicted between them. */
+  asPromised<Result>(work: () => Result): Result {
+    this.isPromised = true;
+    try {
+      return work();
+    } finally {
+      this.isPromised = false;
+    }
+  }
+
+  private fullError(neededBytes: number): DcacheError {
+    const { cap } = this.deps;
+    if (!cap.isLimited) return new DcacheError('STORE_FULL', `all ${MAX_SEGMENTS} segments of the store are in use`);
+    return new DcacheError(
+      'STORE_FULL',
+      `the store has no free memory for ${neededBytes} more bytes under its limit of ${cap.maxBytes} bytes ` +
+        `(policy ${cap.policy}): delete keys, or override --max-memory or --eviction with dcache cluster config`,
+    );
+  }
+}

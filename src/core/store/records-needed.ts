@@ -1,0 +1,220 @@
+/**
+ * This module determines which records must be local before a request can be decided in ecc mode, where an acting
+ * primary has dropped the bytes of the segments that it has folded. Those records are decoded (a degraded read) and the
+ * request restarts, because once the key is local its value may turn out to need more. In raft mode no record is ever
+ * needed.
+ *
+ * Reads are also verified here. Every record that the request will access is checked against what was sealed, and a
+ * segment with a corrupt record is dropped, so that the record becomes needed.
+ */
+import { LIMITS } from '../../base/limits.js';
+import { SIGNPOST } from './collections/bucket-records.js';
+import { bucketsFor, namesIn } from './collections/hash-answers.js';
+import { StoredHash } from './collections/stored-hash.js';
+import { namesOf } from './operations/change-hash.js';
+import { partOf } from './operations/get.js';
+import type { ByteRange, HashChange, FieldQuery, GetRequest, KeyRequest, KvRequest } from './requests.js';
+import { Extents } from './segments/extents.js';
+import { decodeHeadValue } from './segments/fragments.js';
+import type { Location } from './segments/layout.js';
+import type { PartitionStore } from './segments/partition-store.js';
+import { patchOf } from './segments/patches.js';
+import { RECORD_FRAGMENT, RECORD_HASH_HEAD, RECORD_HEAD, recordBytes, RecordView } from './segments/record.js';
+import type { SegmentStore } from './segments/segment-store.js';
+
+/** A string that expires this soon is needed whole, because removing it takes all its records. */
+const EXPIRY_MARGIN_MS = 60_000;
+/** The most splits or merges of one table for which a change decodes buckets. */
+const MAX_RESIZE_STEPS = 64;
+
+const UNKNOWN_TIME = (): number => Infinity;
+const NONE: ReadonlySet<Location> = new Set();
+const NO_FIELDS: FieldQuery = { type: 'fields', names: [] };
+const NO_LOCATIONS: readonly Location[] = [];
+
+/**
+ * Returns the locations of the needed records that are not local. An empty list means that the request can be decided
+ * now. Its only side effect is to drop damaged segments. Scans have their own function in scan/page-needs.ts.
+ * @param timeMs Returns the log time. Without it, any value with a TTL may be about to expire.
+ */
+export function recordsNeeded(store: SegmentStore, request: KvRequest, timeMs = UNKNOWN_TIME): readonly Location[] {
+  switch (request.type) {
+    case 'count':
+    case 'flush':
+    case 'scan':
+      return [];
+    case 'inspect':
+      return listOf(neededFor(store.partition, request.key, false));
+    case 'transaction': {
+      const needed = new Set<Location>();
+      for (const { key } of request.unchanged) addAll(needed, neededFor(store.partition, key, true));
+      for (const part of request.requests) addAll(needed, neededForPart(store, part, timeMs));
+      return listOf(needed);
+    }
+    default:
+      return listOf(neededForPart(store, request, timeMs));
+  }
+}
+
+function addAll(needed: Set<Location>, more: ReadonlySet<Location>): void {
+  for (const location of more) needed.add(location);
+}
+
+/**
+ * Returns the records needed for a range of a large string, whose other pages need be neither local nor verified.
+ * Returns undefined if the request needs the whole value.
+ */
+function neededForRange(store: SegmentStore, request: KeyRequest, timeMs: () => number): Set<Location> | undefined {
+  const { partition, entry, values } = store;
+  const { key } = request;
+  const range = rangeOf(request);
+  if (range === undefined || !partition.checksBytes || neededFor(partition, key, false).size > 0) return undefined;
+  if (request.type !== 'get' && patchOf(store, request) === undefined) return undefined;
+  if (store.lookUp(key, store.clockMs) !== 'hit' || partition.found.kind !== RECORD_HEAD) return undefined;
+  const head = new RecordView();
+  partition.readAt(entry.location, head);
+  const { version, valueBytes } = decodeHeadValue(head);
+  const mayExpire = head.expiresAtMs > 0 && head.expiresAtMs < timeMs() + EXPIRY_MARGIN_MS;
+  const extents = !mayExpire || values.isWhole(head) ? Extents.of(partition, head) : undefined;
+  if (extents === undefined) return undefined;
+  const [from, end] = partOf(valueBytes, range);
+  const needed = new Set<Location>();
+  // A write beyond the end may extend the last page.
+  for (const { number } of extents.spans(Math.min(from, valueBytes - 1), end)) {
+    const location = partition.findFragment(key, entry.tag, version, number);
+    if (location !== 0 && partition.isSound(location)) continue;
+    addUnreadable(partition, partition.hash.fragmentTag(entry.tag, version, number), needed);
+    if (needed.size === 0) return undefined;
+  }
+  return needed;
+}
+
+/** Returns the only bytes of a string that a request reads, or undefined if it may read all. */
+function rangeOf(request: KeyRequest): ByteRange | undefined {
+  if (request.type === 'get') return request.range;
+  if (request.type === 'append') return { first: -1, last: -1 };
+  if (request.type === 'overwrite') return { first: request.offset, last: request.offset + request.value.length };
+  return undefined;
+}
+
+function neededForPart(store: SegmentStore, request: KeyRequest, timeMs: () => number): ReadonlySet<Location> {
+  const { partition } = store;
+  const ofRange = neededForRange(store, request, timeMs);
+  if (ofRange !== undefined) return ofRange;
+  if (request.type === 'change-hash') {
+    const needed = neededForChange(partition, request.key, request.change);
+    return partition.table.droppedCount === 0 ? needed : addForResizing(store, request.key, request.change, needed);
+  }
+  if (request.type === 'get' && request.hash !== undefined)
+    return neededForAnswer(partition, request.key, isOnlyDescribed(store, request) ? NO_FIELDS : request.hash);
+  return neededFor(partition, request.key, request.type !== 'inspect');
+}
+
+function isOnlyDescribed(store: SegmentStore, { key, ifLarge }: GetRequest): boolean {
+  if (ifLarge !== 'describe' || neededFor(store.partition, key, false).size > 0) return false;
+  return store.lookUp(key, store.clockMs) === 'hit' && store.entry.valueBytes > LIMITS.largeValueBytes;
+}
+
+/** Returns the records needed to read a whole hash. */
+export function neededForFields(partition: PartitionStore, key: Uint8Array): ReadonlySet<Location> {
+  return neededForAnswer(partition, key, { type: 'all' });
+}
+
+function neededForAnswer(partition: PartitionStore, key: Uint8Array, question: FieldQuery): ReadonlySet<Location> {
+  if (question.type !== 'any') return neededForHash(partition, key, question);
+  const ofString = neededFor(partition, key, true);
+  return ofString.size > 0 ? ofString : neededForFields(partition, key);
+}
+
+function neededForChange(partition: PartitionStore, key: Uint8Array, change: HashChange): ReadonlySet<Location> {
+  if (change.type === 'rename') {
+    return new Set([
+      ...neededFor(partition, key, true),
+      ...neededForHash(partition, change.from, { type: 'fields', names: [] }),
+    ]);
+  }
+  const needed = neededForAnswer(partition, key, { type: 'fields', names: namesOf(change) });
+  if (change.type !== 'sweep' || needed.size > 0) return needed;
+  if (partition.find(partition.keyTag(key), key, 0, key.length) === 0 || !partition.found.hasExpiringFields)
+    return NONE;
+  const at = new StoredHash(partition, key, partition.found).sweep?.position ?? 0;
+  return neededForAnswer(partition, key, { type: 'some', at });
+}
+
+/**
+ * Adds the buckets of overdue splits and merges. A change skips those whose buckets are not local, so a collection that
+ * grows during an outage would otherwise get ever larger buckets.
+ */
+function addForResizing(
+  { partition, hashes }: SegmentStore,
+  key: Uint8Array,
+  change: HashChange,
+  others: ReadonlySet<Location>,
+): ReadonlySet<Location> {
+  const location = partition.find(partition.keyTag(key), key, 0, key.length);
+  if (change.type === 'rename' || location === 0 || partition.found.kind !== RECORD_HASH_HEAD) return others;
+  if (!partition.isSound(location)) return others;
+  const hash = new StoredHash(partition, key, partition.found);
+  const steps = Math.min(MAX_RESIZE_STEPS, 2 + 2 * namesOf(change).length);
+  const needed = new Set(others);
+  for (const bucket of hashes.draft(key, hash, 0).overdueBuckets(steps))
+    for (const tag of hash.unreadableTags(bucket, [])) addUnreadable(partition, tag, needed);
+  return needed;
+}
+
+/** Returns the records needed to find the hash at `key` and to answer the query. */
+function neededForHash(partition: PartitionStore, key: Uint8Array, question: FieldQuery): ReadonlySet<Location> {
+  const first = neededFor(partition, key, false);
+  if (first.size > 0 || (!partition.checksBytes && partition.table.droppedCount === 0)) return first;
+  const tag = partition.keyTag(key);
+  if (partition.find(tag, key, 0, key.length) === 0 || partition.found.kind !== RECORD_HASH_HEAD) return first;
+  const hash = new StoredHash(partition, key, partition.found);
+  const needed = new Set<Location>();
+  // The signpost is replaced by the next rename, and deleted when the collection becomes small again.
+  if (hash.head?.home !== undefined && hash.records !== undefined)
+    addUnreadable(partition, hash.records.tagOf(SIGNPOST), needed);
+  for (const bucket of bucketsFor(hash, question)) {
+    for (const bucketTag of hash.unreadableTags(bucket, namesIn(question))) addUnreadable(partition, bucketTag, needed);
+  }
+  return needed;
+}
+
+/** Converts the set to a list, without allocating in the common case of a small local value. */
+function listOf(needed: ReadonlySet<Location>): readonly Location[] {
+  return needed.size === 0 ? NO_LOCATIONS : [...needed];
+}
+
+/** Returns the records needed to find the record of `key` and, with `withFragments`, all of its value. */
+export function neededFor(partition: PartitionStore, key: Uint8Array, withFragments: boolean): ReadonlySet<Location> {
+  if (!partition.checksBytes && partition.table.droppedCount === 0) return NONE;
+  const tag = partition.keyTag(key);
+  const location = partition.find(tag, key, 0, key.length);
+  const isHere = location !== 0 && partition.isReadable(location);
+  if (isHere && !(withFragments && partition.found.kind === RECORD_HEAD)) return NONE;
+  const needed = new Set<Location>();
+  if (!isHere) {
+    addUnreadable(partition, tag, needed);
+    return needed;
+  }
+  const { version, count, valueBytes } = decodeHeadValue(partition.found);
+  // The content of a long string is read only in ranges, for which `neededForRange` drops damaged segments.
+  const verifiedBytes =
+    valueBytes > LIMITS.maxValueBytes ? recordBytes(RECORD_FRAGMENT, key.length, 0, false) : undefined;
+  for (let number = 0; number < count; number++) {
+    const fragment = partition.findFragment(key, tag, version, number);
+    if (fragment !== 0 && (partition.isSound(fragment, verifiedBytes) || partition.isReadable(fragment))) continue;
+    addUnreadable(partition, partition.hash.fragmentTag(tag, version, number), needed);
+  }
+  return needed;
+}
+
+/**
+ * Adds all unreadable records with the tag. Any of them may be the wanted record, if its bytes are not
+ * local or a bit of its key has flipped.
+ */
+function addUnreadable(partition: PartitionStore, tag: number, needed: Set<Location>): void {
+  const { index } = partition;
+  for (let location: Location = index.first(tag); location !== 0; location = index.next(tag)) {
+    if (!partition.isReadable(location)) needed.add(location);
+  }
+}

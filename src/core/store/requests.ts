@@ -1,0 +1,513 @@
+/**
+ * This module defines the cache's requests and replies, as one closed union each. The client library, the listeners,
+ * the router and the store share them. Keys and values are byte strings. The sender of a request hands its buffers over
+ * and must not modify them afterwards; the buffers in a reply belong to the receiver.
+ */
+import { DcacheError } from '../../base/errors.js';
+import type { Collection } from './collection.js';
+import { type Field, hasExpiry } from './collections/fields.js';
+import type { MarkedCounts } from './databases.js';
+
+/** The condition that must hold on the key's newest value for a write to happen. */
+export type Condition =
+  | { readonly type: 'always' }
+  /**
+   * `miss` is the token returned by a get with `notesMiss`. It requires that the key has not been written since
+   * (kv-decisions.ts). It never appears in logs.
+   */
+  | { readonly type: 'absent'; readonly miss?: string }
+  | { readonly type: 'present' }
+  | { readonly type: 'version'; readonly version: number };
+
+export const ALWAYS: Condition = { type: 'always' };
+
+/** What happens to a key's TTL when its value is set. */
+export type Lifetime =
+  | { readonly type: 'forever' }
+  | { readonly type: 'keep' }
+  /** `ttlMs` counts from the moment that the write is decided, and is in the range 1..maxTtlMs. */
+  | { readonly type: 'ttl'; readonly ttlMs: number }
+  /** An absolute time in ms since the Unix epoch. A time in the past deletes the key immediately. */
+  | { readonly type: 'until'; readonly atMs: number };
+
+export const FOREVER: Lifetime = { type: 'forever' };
+
+/**
+ * The conditions on a new TTL: that the key has none or has one, or that the new one is longer or shorter. A key
+ * without a TTL counts as the longest-lived.
+ */
+export const LIFETIME_CONDITIONS = ['none', 'some', 'longer', 'shorter'] as const;
+export type LifetimeCondition = (typeof LIFETIME_CONDITIONS)[number];
+
+/** An inclusive byte range of a value. Negative offsets count from the end, so -1 is the last byte. */
+export interface ByteRange {
+  readonly first: number;
+  readonly last: number;
+}
+
+/** A query on a hash. collections/hash-answers.ts defines how its reply is encoded as a value. */
+export type FieldQuery = (
+  | { readonly type: 'fields'; readonly names: readonly Uint8Array[] }
+  | { readonly type: 'all' }
+  /** Returns whatever the key holds, including a string. */
+  | { readonly type: 'any' }
+  /** Returns about `limit` fields from a cursor, which is 0 at first and then taken from the previous reply. */
+  | { readonly type: 'page'; readonly from: number; readonly limit: number }
+  /** Returns some adjacent fields, in the same form as `all`. From a random position they are a fair sample. */
+  | { readonly type: 'some'; readonly at: number }
+) &
+  OfCollection;
+
+/** The kind of collection that a request is for; a hash by default. */
+interface OfCollection {
+  readonly of?: Collection;
+}
+
+/** A change to an existing or new hash. The hash keeps its TTL, and is deleted when it has no fields. */
+export type HashChange =
+  /** Sets fields. With `onlyNew`, an existing field keeps its value. */
+  (
+    | {
+        readonly type: 'set';
+        readonly fields: readonly Field[];
+        readonly onlyNew?: true;
+        /** The total `fieldBytes`. It promises that no name repeats, so that an overlay need not visit the fields. It is not encoded. */
+        readonly distinctBytes?: number;
+      }
+    | { readonly type: 'remove'; readonly names: readonly Uint8Array[] }
+    /** These change a field as the requests `increment` and `add` change a value. */
+    | { readonly type: 'increment'; readonly name: Uint8Array; readonly delta: bigint }
+    | { readonly type: 'add'; readonly name: Uint8Array; readonly delta: string }
+    /**
+     * Sets `fields` and removes `names` in an existing collection. It never creates one, because a few pages of a
+     * collection that was just evicted would be meaningless.
+     */
+    | { readonly type: 'edit'; readonly fields: readonly Field[]; readonly names: readonly Uint8Array[] }
+    /**
+     * Replaces the key's value with the collection at `from`, which is deleted. Like `edit`, it comes only from
+     * overlays (transaction-overlay.ts), never from clients.
+     */
+    | { readonly type: 'rename'; readonly from: Uint8Array }
+    /** Removes some expired fields (collections/field-expiry.ts). The reply has a `value` if the sweep is unfinished. */
+    | { readonly type: 'sweep' }
+  ) &
+    OfCollection;
+
+/** The state of a key as a client or script has seen it. */
+export interface SeenKey {
+  readonly key: Uint8Array;
+  /** The version, or 0 if the key did not exist. */
+  readonly version: number;
+  /** The expiry time in ms since 1970, or null if there was none. */
+  readonly expiresAtMs: number | null;
+}
+
+/**
+ * A program that runs where a transaction is executed, and determines the requests that it consists of
+ * (store/scripts.ts).
+ */
+export interface Script {
+  readonly program: Uint8Array;
+  /** The approximate size of a program that is encoded only on demand, as for a lone command. */
+  readonly bytes?: number;
+  /** Whether the script is forbidden to write. */
+  readonly readsOnly: boolean;
+}
+
+/**
+ * The Redis flag letters of event classes: generic, string, list, set, hash, sorted set, stream, expired, evicted and
+ * new.
+ */
+export type EventClass = 'g' | '$' | 'l' | 's' | 'h' | 'z' | 't' | 'x' | 'e' | 'n';
+
+/** A keyspace event (watch/key-events.ts). */
+export interface KeyEvent {
+  readonly of: EventClass;
+  readonly name: string;
+  /** The key in its stored form. */
+  readonly key: Uint8Array;
+}
+
+export type WriteRequest =
+  | {
+      readonly type: 'set';
+      readonly key: Uint8Array;
+      readonly value: Uint8Array;
+      /**
+       * The value has been compressed by compression/value-packer.ts. This occurs only at the deciding node and in
+       * logs, never from clients or between nodes.
+       */
+      readonly isPacked?: true;
+      readonly lifetime: Lifetime;
+      readonly condition: Condition;
+      readonly returnOld: boolean;
+    }
+  | { readonly type: 'delete'; readonly key: Uint8Array; readonly condition: Condition; readonly returnOld?: true }
+  /** Sets the key's TTL to `lifetime` if all `conditions` hold. */
+  | {
+      readonly type: 'expire';
+      readonly key: Uint8Array;
+      readonly lifetime: Lifetime;
+      readonly conditions?: readonly LifetimeCondition[];
+      readonly returnValue?: true;
+    }
+  /** The value is a decimal 64-bit signed integer. A missing key counts as 0 and gets no TTL. */
+  | { readonly type: 'increment'; readonly key: Uint8Array; readonly delta: bigint }
+  /** Works like `increment`, for decimal fractions in ordinary text notation (number-values.ts). */
+  | { readonly type: 'add'; readonly key: Uint8Array; readonly delta: string }
+  | { readonly type: 'append'; readonly key: Uint8Array; readonly value: Uint8Array }
+  /** Writes `value` at `offset`. Any gap before it is filled with zero bytes. */
+  | { readonly type: 'overwrite'; readonly key: Uint8Array; readonly offset: number; readonly value: Uint8Array }
+  | { readonly type: 'change-hash'; readonly key: Uint8Array; readonly change: HashChange }
+  /**
+   * Executes `requests` atomically and in order if all keys in `unchanged` are still as they were seen. The keys must
+   * be in the same hash slot. No partial result is ever visible, whatever fails. A request that is rejected because of
+   * its key's value does not undo the others.
+   */
+  | {
+      readonly type: 'transaction';
+      /** One of the keys, by which the transaction is routed. */
+      readonly key: Uint8Array;
+      readonly unchanged: readonly SeenKey[];
+      readonly requests: readonly KeyRequest[];
+      /**
+       * A script that takes the place of `requests`, which are then gets of the keys that it may use. It never appears
+       * in logs.
+       */
+      readonly script?: Script;
+      /**
+       * In the log of raft mode, the transaction does nothing unless it is the first write of the entry with this
+       * index. Only long scripts use it.
+       */
+      readonly atIndex?: number;
+      /** With `atIndex`, the keys to delete after `requests` if the transaction is executed (last-deletes.ts). */
+      readonly lastDeletes?: Uint8Array;
+      /**
+       * Marks the writes of a consumer, which may exceed the memory limit by a bounded reserve. It is set where a
+       * script has run, never by clients.
+       */
+      readonly mayUseReserve?: true;
+      /**
+       * The events of the script that produced these writes. They exist only at the deciding node, never in logs or
+       * between nodes.
+       */
+      readonly events?: readonly KeyEvent[];
+    }
+  /**
+   * `partition` restricts the flush to one partition, between nodes in ecc mode (ecc-router.ts). `database` is the
+   * Redis database (databases.ts), 0 by default. `fromTag` is where a multi-step flush continues in raft mode.
+   */
+  | { readonly type: 'flush'; readonly partition?: number; readonly database?: number; readonly fromTag?: number };
+
+export type ReadRequest =
+  /** Reads a value. With `pin`, a large value may be returned as `pinned`, which the caller must release. */
+  | {
+      readonly type: 'get';
+      readonly key: Uint8Array;
+      readonly pin?: true;
+      /**
+       * With `describe`, a large value that would take working memory is answered like an inspect. The caller then
+       * claims that memory, and asks again with `claimed`. It is never sent to another node.
+       */
+      readonly ifLarge?: 'describe' | 'claimed';
+      readonly range?: ByteRange;
+      /** A query on the hash that the key holds. It cannot be combined with the other options. */
+      readonly hash?: FieldQuery;
+      /** Requests that the reply for a missing key include a `miss`, on which a set can depend. */
+      readonly notesMiss?: true;
+      /** Keeps the read from counting as a use. Only an overlay sets it, on the node that has the key. */
+      readonly isNoTouch?: true;
+    }
+  /** `opens` asks for the `reader` of a collection. Only an overlay sets it, on the node that has the key. */
+  | { readonly type: 'inspect'; readonly key: Uint8Array; readonly opens?: boolean; readonly isNoTouch?: true }
+  | {
+      readonly type: 'scan';
+      /** The key prefix, which includes a database's mark to scan that database (databases.ts). */
+      readonly prefix: Uint8Array;
+      /** The opaque cursor of the previous page, or empty for the first page. */
+      readonly cursor: Uint8Array;
+      /** The maximum number of keys, 1..maxScanPage. */
+      readonly limit: number;
+      readonly withValues: boolean;
+      /**
+       * Requests that hashes be flagged. With values, hashes are returned too, with `all` their fields as the value.
+       * Without this option, values are returned only for strings.
+       */
+      readonly withHashes?: true;
+      /** Requests that the fields of hashes keep their expiry times. */
+      readonly withFieldExpiry?: true;
+      /** Restricts the scan to this partition. The cursor is then that of its store (ecc-router.ts). */
+      readonly partition?: number;
+    }
+  | { readonly type: 'count'; readonly partition?: number; readonly onlyExpiring?: true };
+
+export type KvRequest = ReadRequest | WriteRequest;
+
+/** A write that names its keys. */
+export type KeyWrite = Exclude<WriteRequest, { readonly type: 'flush' }>;
+
+/** A request that can be part of a transaction. */
+export type KeyRequest = Exclude<Extract<KvRequest, { readonly key: Uint8Array }>, { readonly type: 'transaction' }>;
+
+export type WriteReply =
+  | {
+      readonly type: 'set';
+      /** Whether the write happened. It is false if the condition did not hold. */
+      readonly applied: boolean;
+      /** The key's current version, or 0 if it does not exist. */
+      readonly version: number;
+      /** The previous value, or null if there was none or it was not requested. */
+      readonly old: Uint8Array | null;
+    }
+  /** `old` is the deleted value, or null if there was none. It is present only if requested. */
+  | { readonly type: 'delete'; readonly deleted: boolean; readonly old?: Uint8Array | null }
+  | {
+      readonly type: 'expire';
+      readonly changed: boolean;
+      /** Whether the key exists and all conditions hold, so that it now has, or already had, the requested expiry. */
+      readonly applied: boolean;
+      /** The value, present only if it was requested. It is null if the key does not exist. */
+      readonly value?: Uint8Array | null;
+    }
+  | { readonly type: 'increment'; readonly value: bigint; readonly version: number }
+  | { readonly type: 'add'; readonly value: string; readonly version: number }
+  | { readonly type: 'append'; readonly valueBytes: number; readonly version: number }
+  | { readonly type: 'overwrite'; readonly valueBytes: number; readonly version: number }
+  /**
+   * `count` is the number of fields added or removed. `value` is the sum as text, or null if none was requested.
+   * `version` is 0 if the hash does not exist.
+   */
+  | {
+      readonly type: 'change-hash';
+      readonly count: number;
+      readonly value: Uint8Array | null;
+      readonly version: number;
+    }
+  /** `replies` is in request order, or null if a key had changed, in which case nothing was executed. */
+  | {
+      readonly type: 'transaction';
+      readonly replies: readonly KeyReply[] | null;
+      /** The script's reply, if there was a script. */
+      readonly encodedReply?: Uint8Array;
+    }
+  /** `nextTag` is set in raft mode if keys remain, and says where to continue. */
+  | { readonly type: 'flush'; readonly removed: number; readonly nextTag?: number }
+  | Rejection;
+
+const REJECTIONS = [
+  'INVALID_ARGUMENT',
+  'KEY_TOO_LARGE',
+  'VALUE_TOO_LARGE',
+  'STORE_FULL',
+  'OVERLOADED',
+  'WRONG_TYPE',
+] as const;
+
+/**
+ * The reply to a request that was decided and changed nothing, because it asks for something impossible or there is no
+ * memory for it.
+ */
+export interface Rejection {
+  readonly type: 'rejected';
+  readonly code: (typeof REJECTIONS)[number];
+  readonly message: string;
+}
+
+export function rejected(code: Rejection['code'], message: string): Rejection {
+  return { type: 'rejected', code, message };
+}
+
+/** Converts the failure of one request in a transaction, as another node reported it, to a rejection. */
+export function asRejection({ code, message }: DcacheError): Rejection {
+  const isKnown = REJECTIONS.some((known) => known === code);
+  return { type: 'rejected', code: isKnown ? (code as Rejection['code']) : 'INVALID_ARGUMENT', message };
+}
+
+export interface ScanEntry {
+  readonly key: Uint8Array;
+  /**
+   * The value. It is empty unless values were requested, and also for a collection above the value limit, which is read
+   * page by page.
+   */
+  readonly value: Uint8Array;
+  readonly version: number;
+  /** The remaining TTL in ms, or null if the key never expires. */
+  readonly ttlMs: number | null;
+  /** Marks a collection. It is set only if that was requested. */
+  readonly isHash?: true;
+  /** The kind of collection; a hash by default. */
+  readonly of?: Collection;
+}
+
+/** A value that is referenced without copying, to be sent piece by piece. */
+export interface PinnedValue {
+  /** The parts of the value. They stay unchanged until `release`, whatever is written meanwhile. */
+  readonly parts: readonly Uint8Array[];
+  readonly bytes: number;
+  /** Releases the parts once they are no longer needed. It is idempotent. */
+  release(): void;
+}
+
+export type GetRequest = Extract<ReadRequest, { readonly type: 'get' }>;
+
+/**
+ * Returns the request for a caller that accepts a `pinned` reply. The common case is an object literal, because V8 may
+ * give each spread object its own shape, which slows down the code that reads it.
+ */
+export function pinning(request: GetRequest): GetRequest {
+  const { key, range, hash, notesMiss } = request;
+  // A part is copied anyway.
+  if (range !== undefined || (hash !== undefined && hash.type !== 'all')) return request;
+  return (hash ?? notesMiss) === undefined ? { type: 'get', key, pin: true } : { ...request, pin: true };
+}
+
+/** Returns the request for a caller that wants to know the size of a large value before it is read. */
+export function describing(request: GetRequest): GetRequest {
+  const { key, hash, pin, notesMiss } = request;
+  if (pin === undefined || notesMiss !== undefined) return request;
+  const ifLarge = 'describe';
+  return hash === undefined ? { type: 'get', key, pin, ifLarge } : { type: 'get', key, hash, pin, ifLarge };
+}
+
+export type ReadReply =
+  /** The reply to a get. If the key does not exist, `value` is null and `version` is 0. */
+  | {
+      readonly type: 'get';
+      readonly value: Uint8Array | null;
+      readonly version: number;
+      readonly miss?: string;
+    }
+  /** The reply to a get with `pin`. Its owner must release the value or pass it on (`releaseReply`). */
+  | { readonly type: 'pinned'; readonly value: PinnedValue; readonly version: number }
+  | {
+      readonly type: 'inspect';
+      readonly found: boolean;
+      readonly version: number;
+      readonly valueBytes: number;
+      /** The remaining TTL in ms, or null if the key never expires. */
+      readonly ttlMs: number | null;
+      /** The expiry time in ms since 1970, or null if the key never expires. */
+      readonly expiresAtMs: number | null;
+      /** The number of fields, present only for a collection. */
+      readonly fieldCount?: number;
+      /** The kind of collection; a hash by default. */
+      readonly of?: Collection;
+      readonly reader?: FieldReader;
+      /** With `opens`, `fieldCount` includes this many expired fields, which an overlay has to know about. */
+      readonly expiredCount?: number;
+    }
+  /** `cursor` is empty after the last page. */
+  | { readonly type: 'scan'; readonly entries: readonly ScanEntry[]; readonly cursor: Uint8Array }
+  /** `marked` counts the keys of other databases, if there are any. `keys` excludes them. */
+  | { readonly type: 'count'; readonly keys: number; readonly marked?: MarkedCounts }
+  | Rejection;
+
+/** Reads single fields straight from a stored collection. It is valid until the next change to the store. */
+export interface FieldReader {
+  /** The total size of the fields that have overflow records (collections/overflow.ts). */
+  readonly overflowBytes: number;
+  /**
+   * Returns a view of the value, or null if there is no such field. Returns undefined if the field needs a query, because
+   * it may expire, is not local and intact, or is in overflow records and exceeds `LIMITS.largeElementBytes`.
+   */
+  field(name: Uint8Array): Uint8Array | null | undefined;
+}
+
+/** The usual reply to a get, which holds a copy of the value. */
+export type GetReply = Extract<ReadReply, { readonly type: 'get' }>;
+
+export type KvReply = ReadReply | WriteReply;
+
+/** The reply to one request of a transaction. */
+export type KeyReply = Exclude<KvReply, { readonly type: 'pinned' | 'scan' | 'count' | 'flush' | 'transaction' }>;
+
+/** Releases the resources of a reply that will not be sent. */
+export function releaseReply(reply: KvReply): void {
+  if (reply.type === 'pinned') reply.value.release();
+}
+
+export function isWrite(request: KvRequest): request is WriteRequest {
+  switch (request.type) {
+    case 'get':
+    case 'inspect':
+    case 'scan':
+    case 'count':
+      return false;
+    default:
+      return true;
+  }
+}
+
+/** Returns whether the request concerns a hash, which only newer nodes support. */
+export function isAboutHash(request: KvRequest): boolean {
+  switch (request.type) {
+    case 'change-hash':
+      return true;
+    case 'get':
+      return request.hash !== undefined && request.hash.type !== 'any';
+    case 'scan':
+      return request.withHashes === true;
+    case 'transaction':
+      return request.requests.some(isAboutHash);
+    default:
+      return false;
+  }
+}
+
+/** Returns whether the request gives a field an expiry time. */
+export function setsFieldExpiry(request: KvRequest): boolean {
+  if (request.type === 'transaction') return request.requests.some(setsFieldExpiry);
+  return request.type === 'change-hash' && 'fields' in request.change && request.change.fields.some(hasExpiry);
+}
+
+/** Returns whether the request concerns a collection other than a hash. */
+export function isAboutCollection(request: KvRequest): boolean {
+  switch (request.type) {
+    case 'change-hash':
+      return (request.change.of ?? 'hash') !== 'hash';
+    case 'get':
+      return request.hash !== undefined && (request.hash.of ?? 'hash') !== 'hash';
+    case 'transaction':
+      return request.requests.some(isAboutCollection);
+    default:
+      return false;
+  }
+}
+
+/**
+ * The issuer of a request, which is notified once of its outcome. One object is passed along instead of creating a
+ * promise at every step, because a request goes through many layers, and their per-request state would be most of a
+ * busy node's garbage.
+ */
+export interface Caller<Reply = KvReply> {
+  onReply(reply: Reply): void;
+  /** Reports a failure. The error's `outcome` says whether the request may have had an effect. */
+  onFailure(error: DcacheError): void;
+  /**
+   * Reports that a write has its position in a log of this node, so that anything decided later is ordered after it.
+   * Not every path calls it.
+   */
+  onPlaced?(): void;
+  /** Restarts the caller's timeout while it waits for a staged batch. Returns false if its deadline is fixed. */
+  extendDeadline?(nowMs: number): boolean;
+}
+
+/** Returns the error for a key that holds a different type than the request expects. */
+export function wrongTypeError(held: Collection | undefined): DcacheError {
+  const { code, message } = wrongType(held);
+  return new DcacheError(code, message);
+}
+
+const TYPE_MISMATCHES: Readonly<Record<Collection, string>> = {
+  hash: 'a hash, not a string: use a Redis client, with commands such as HGET and HSET',
+  set: 'a set: use a Redis client, with commands such as SMEMBERS and SADD',
+  zset: 'a sorted set: use a Redis client, with commands such as ZRANGE and ZADD',
+  list: 'a list: use a Redis client, with commands such as LRANGE and LPUSH',
+  stream: 'a stream: use a Redis client, with commands such as XRANGE and XADD',
+};
+
+/** @param held The kind of collection that the key holds, or undefined for a string. */
+export function wrongType(held: Collection | undefined): Rejection {
+  const message = `the key holds ${held === undefined ? 'a string, not a hash' : TYPE_MISMATCHES[held]}`;
+  return rejected('WRONG_TYPE', message);
+}

@@ -1,0 +1,163 @@
+/**
+ * This module produces one page of a scan over a segment store. Pages follow tag order, which does not depend on the
+ * index's history (index/hash-index.ts), so a key that exists throughout is returned exactly once. A page ends at its
+ * key or byte limit, even between keys of one tag. It also ends when it has examined enough of the index, in which case
+ * it may be empty without being the last. Other databases are omitted unless the prefix belongs to one (databases.ts).
+ *
+ * In ecc mode a page also ends before the first key whose bytes are not local or are damaged; page-needs.ts returns
+ * what to fetch for the next page.
+ */
+import { assert } from '../../../base/assert.js';
+import { EMPTY_BYTES, presentLine } from '../../../base/bytes.js';
+import { DcacheError } from '../../../base/errors.js';
+import { LIMITS } from '../../../base/limits.js';
+import { unexpired } from '../collections/field-expiry.js';
+import { databaseOf, MARK_BYTE, shownName } from '../databases.js';
+import { IndexCursor } from '../index/hash-index.js';
+import { timeLeftMs } from '../operations/write-options.js';
+import { neededFor, neededForFields } from '../records-needed.js';
+import type { ReadReply, ReadRequest, ScanEntry } from '../requests.js';
+import type { Location } from '../segments/layout.js';
+import { beginsKey, RECORD_HASH_HEAD, RECORD_HEAD, RecordView } from '../segments/record.js';
+import type { SegmentStore } from '../segments/segment-store.js';
+import { decodePosition, encodePosition, type ScanPosition } from './scan-cursor.js';
+
+export type ScanRequest = Extract<ReadRequest, { type: 'scan' }>;
+export type ScanReply = Extract<ReadReply, { type: 'scan' }>;
+
+/**
+ * Returns one scan page. The caller owns everything in the reply.
+ * @param nowMs The time from which the remaining TTL is computed. The store's clock decides which keys exist.
+ * @throws DcacheError VALUE_TOO_LARGE if the value of a long string is requested.
+ */
+export function scanPage(store: SegmentStore, request: ScanRequest, nowMs: number): ScanReply {
+  const { partition } = store;
+  const { index } = partition;
+  const start = decodePosition(request.cursor);
+  const page = new Page(store, request, nowMs);
+  const cursor = new IndexCursor();
+  const record = new RecordView();
+  let visits = 0;
+  let isFirst = true;
+  let more = index.seek(cursor, start.tag);
+  while (more) {
+    const { tag } = cursor;
+    if (visits >= LIMITS.maxScanVisits) return page.reply({ tag, after: EMPTY_BYTES });
+    const after = tag === start.tag ? start.after : EMPTY_BYTES;
+    const keys: { readonly key: Uint8Array; readonly location: Location }[] = [];
+    let isHere = true;
+    for (; more && cursor.tag === tag; more = index.advance(cursor)) {
+      visits++;
+      const { location } = cursor;
+      if (!partition.readHeader(location, record)) isHere = false;
+      else if (isWanted(store, record, request.prefix)) {
+        keys.push({ key: record.key().slice(), location });
+        isHere &&= neededForValue(store, request, location, record).size === 0;
+      }
+    }
+    if (keys.length > 1) keys.sort((a, b) => compareBytes(a.key, b.key));
+    if (!isHere) {
+      assert(!isFirst, 'the records for the first tag of a page have been fetched');
+      return page.reply({ tag, after });
+    }
+    isFirst = false;
+    let last = after;
+    for (const { key, location } of keys) {
+      if (compareBytes(key, last) <= 0) continue;
+      if (!page.add(key, tag, location)) return page.reply({ tag, after: last });
+      last = key;
+    }
+  }
+  return page.reply(undefined);
+}
+
+class Page {
+  private readonly store: SegmentStore;
+  private readonly request: ScanRequest;
+  private readonly nowMs: number;
+  private readonly entries: ScanEntry[] = [];
+  private bytes = 0;
+
+  constructor(store: SegmentStore, request: ScanRequest, nowMs: number) {
+    this.store = store;
+    this.request = request;
+    this.nowMs = nowMs;
+  }
+
+  /** Returns false if the page is full and the key was not added. The first key always fits. */
+  add(key: Uint8Array, tag: number, location: Location): boolean {
+    const { store, request, entries } = this;
+    if (entries.length >= request.limit) return false;
+    const { partition } = store;
+    if (!partition.tryReadAt(location, partition.found)) partition.readHeader(location, partition.found);
+    if (partition.found.kind === RECORD_HEAD) {
+      // A large value that has lost a fragment no longer exists.
+      if (store.values.isBroken(tag, partition.found)) return true;
+      partition.readHeader(location, partition.found);
+    }
+    const { entry } = store;
+    entry.tag = tag;
+    entry.location = location;
+    const { isHash, collection } = entry;
+    if (request.withValues && entry.isLongString) throw tooLongToScan(key, entry.valueBytes);
+    const withValue = request.withValues && entry.valueBytes <= LIMITS.maxValueBytes;
+    if (isHash && request.withValues) {
+      if (request.withHashes !== true || (withValue && store.hashes.found(key).isBroken)) return true;
+      store.lookUp(key, store.clockMs);
+    }
+    const bytes = key.length + (withValue ? entry.valueBytes : 0);
+    if (entries.length > 0 && this.bytes + bytes > LIMITS.maxScanPageBytes) return false;
+    this.bytes += bytes;
+    const ttlMs = timeLeftMs(entry.expiresAtMs === 0 ? Infinity : entry.expiresAtMs, this.nowMs);
+    const { version, hasExpiringFields } = entry;
+    let value = withValue ? entry.copyOfValue() : EMPTY_BYTES;
+    if (hasExpiringFields) value = unexpired(value, store.clockAt(this.nowMs) - store.clockOffsetMs);
+    if (hasExpiringFields && withValue && value.length === 0) return true;
+    const of = collection === undefined || collection === 'hash' ? {} : { of: collection };
+    entries.push({ key, value, version, ttlMs, ...(isHash && request.withHashes === true ? { isHash, ...of } : {}) });
+    return true;
+  }
+
+  /** @param next The start of the next page, or undefined if this page is the last. */
+  reply(next: ScanPosition | undefined): ScanReply {
+    return { type: 'scan', entries: this.entries, cursor: next === undefined ? EMPTY_BYTES : encodePosition(next) };
+  }
+}
+
+function tooLongToScan(key: Uint8Array, bytes: number): DcacheError {
+  const problem = `the string ${presentLine(shownName(key)).slice(0, 200)} has ${bytes} bytes, and a scan returns at most ${LIMITS.maxValueBytes}`;
+  return new DcacheError('VALUE_TOO_LARGE', `${problem}: read it with GETRANGE, or save all keys with dcache backup`);
+}
+
+const NONE: ReadonlySet<Location> = new Set();
+
+/** Returns the records that are missing for the value of a wanted key, whose header is in `record`. */
+export function neededForValue(
+  { partition }: SegmentStore,
+  request: ScanRequest,
+  location: Location,
+  record: RecordView,
+): ReadonlySet<Location> {
+  if (!request.withValues) return NONE;
+  if (!partition.tryReadAt(location, record)) return new Set([location]);
+  if (record.kind === RECORD_HEAD) return neededFor(partition, record.key().slice(), true);
+  const readsFields = record.kind === RECORD_HASH_HEAD && request.withHashes === true;
+  return readsFields ? neededForFields(partition, record.key().slice()) : NONE;
+}
+
+export function isWanted(store: SegmentStore, record: RecordView, prefix: Uint8Array): boolean {
+  if (!beginsKey(record.kind) || store.partition.isFlushed(record)) return false;
+  if (record.expiresAtMs > 0 && record.expiresAtMs <= store.clockMs) return false;
+  if (record.keyEnd - record.keyStart < prefix.length) return false;
+  for (let i = 0; i < prefix.length; i++) if (record.bytes[record.keyStart + i] !== prefix[i]) return false;
+  return record.bytes[record.keyStart] !== MARK_BYTE || databaseOf(prefix) > 0 || databaseOf(record.key()) === 0;
+}
+
+function compareBytes(a: Uint8Array, b: Uint8Array): number {
+  const shared = Math.min(a.length, b.length);
+  for (let i = 0; i < shared; i++) {
+    const difference = (a[i] ?? 0) - (b[i] ?? 0);
+    if (difference !== 0) return difference;
+  }
+  return a.length - b.length;
+}

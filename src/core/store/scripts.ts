@@ -1,0 +1,179 @@
+/**
+ * This module is the script engine's interface to the executors. The script language is implemented in redis/scripts/.
+ */
+import { concatBytes } from '../../base/bytes.js';
+import { DcacheError } from '../../base/errors.js';
+import type { Paced } from '../../base/paced.js';
+import type { RequestOfType } from './keyspace.js';
+import type { ReadKey, RemoteKeys } from './overlay/overlay-key.js';
+import type { KeyEvent, KeyRequest, KvRequest, Script, SeenKey } from './requests.js';
+import { STAGED_SIGN } from './staged/staged-program.js';
+
+export type ScriptedTransaction = Extract<KvRequest, { readonly type: 'transaction' }> & { readonly script: Script };
+
+/** A request that may be answered on the fast path, if it only reads. */
+export type FastRequest = Extract<KvRequest, { readonly type: 'get' | 'inspect' }> | ScriptedTransaction;
+
+export function isScripted(request: KvRequest): request is ScriptedTransaction {
+  return request.type === 'transaction' && request.script !== undefined;
+}
+
+/** The prefix of the program of a time-sliced script, from cluster version 5 on. */
+const LONG_SIGN = 129;
+
+export function asLongProgram(program: Uint8Array): Uint8Array {
+  return concatBytes([Uint8Array.of(LONG_SIGN), program]);
+}
+
+export function isLongScript(request: KvRequest): boolean {
+  return isScripted(request) && request.script.bytes === undefined && request.script.program[0] === LONG_SIGN;
+}
+
+export function isStaged(request: KvRequest): boolean {
+  return isScripted(request) && request.script.bytes === undefined && request.script.program[0] === STAGED_SIGN;
+}
+
+/** The prefix of a message of a cross-partition transaction (actors/ecc/transactions/), from cluster version 9 on. */
+export const MESSAGE_SIGN = 131;
+
+export function isMessage(request: KvRequest): boolean {
+  return isScripted(request) && request.script.bytes === undefined && request.script.program[0] === MESSAGE_SIGN;
+}
+
+/** Returns the error of a node that was assembled without a script engine. */
+export function noScripts(): DcacheError {
+  return new DcacheError('INVALID_ARGUMENT', 'this node cannot run scripts');
+}
+
+export interface ScriptAnswer {
+  /** The reply for the client. */
+  readonly encodedReply: Uint8Array;
+  /** The script's keyspace events. They are omitted while there are no subscribers. */
+  readonly events?: readonly KeyEvent[] | undefined;
+  /**
+   * Whether the script exceeded its limits. None of its effects may remain, so everything since `begin` must run again
+   * without it.
+   */
+  readonly isStopped: boolean;
+  /**
+   * Marks the script's writes as those of a consumer, which may use the memory reserve. It is used from cluster version
+   * 7 on.
+   */
+  readonly mayUseReserve?: true;
+}
+
+/**
+ * Signals that a script has accessed a dynamically built key that is not available yet. The script has had no effect,
+ * and runs again once the key is available.
+ */
+export class KeyNeeded extends Error {
+  readonly key: Uint8Array;
+  /** The request that was made on the key. */
+  readonly part: KeyRequest;
+
+  constructor(key: Uint8Array, part: KeyRequest = { type: 'inspect', key }) {
+    super('a script needs a key that is not available locally');
+    this.key = key;
+    this.part = part;
+  }
+}
+
+/**
+ * Called for each undeclared key that a script uses. Returns false if the key belongs elsewhere, and may throw
+ * KeyNeeded.
+ * @param key The key in its stored form.
+ * @param isCluster Whether the client uses the Redis Cluster port.
+ */
+export type BuiltKeys = (key: Uint8Array, isCluster: boolean) => boolean;
+
+/**
+ * A script that processes so much that it runs in many time slices, on its own overlay (docs/internals/replication.md,
+ * I27).
+ */
+export interface LongScript {
+  /** Runs for a few milliseconds. Returns undefined if there is more to do, and may throw KeyNeeded. */
+  step(): ScriptAnswer | undefined;
+  /** Whether a key has changed since the script accessed it, so that the script must restart. */
+  readonly isOvertaken: boolean;
+  hasSeen(key: Uint8Array): boolean;
+  /**
+   * Returns the script's effects, which are valid as long as it is not overtaken. `unchanged` lists only the keys that
+   * expiry or eviction could invalidate, unless the script writes large elements, which raft mode applies much later.
+   */
+  effects(): { readonly unchanged: readonly SeenKey[]; readonly requests: readonly KeyRequest[] };
+  /** Releases the script. Call it whatever the outcome. */
+  end(): void;
+}
+
+export interface StagedResult extends ScriptAnswer {
+  /** The effects, as the overlay returns them for remote keys. A stopped program has none. */
+  readonly writes: readonly KeyRequest[];
+  /** By how many bytes each written key grows, with its name. It is negative for a key that shrinks or is deleted. */
+  readonly growth: Iterable<{ readonly key: Uint8Array; readonly bytes: number }>;
+}
+
+/** A program that runs as a staged batch (docs/internals/staged-batches.md), beside other programs. */
+export interface StagedProgram {
+  /**
+   * Runs the program on a new overlay, and yields every few milliseconds. A run may be abandoned at any pause, and
+   * followed by another. Its pauses depend only on the work done, so that a simulation can be repeated.
+   * @throws KeyNeeded if `read` or `isHere` does.
+   */
+  run(read: ReadKey, nowMs: number, remote: RemoteKeys, isHere?: BuiltKeys): Paced<StagedResult>;
+  /** Returns the result that replaces that of any run, once the program has been killed. */
+  resultIfKilled(): StagedResult | undefined;
+  /** Releases the program, which can no longer be killed. Call it whatever the outcome. */
+  end(): void;
+}
+
+export type ScriptKind = 'script' | 'function';
+
+/** The result of a lone command that has run without an overlay. */
+export interface LoneResult {
+  readonly encodedReply: Uint8Array;
+  /** The one write that it comes down to, which must be executed in the same event-loop iteration. */
+  readonly write: RequestOfType<'change-hash'> | undefined;
+  readonly events: readonly KeyEvent[] | undefined;
+}
+
+/** Runs scripts, one at a time, on a private copy of their keys. */
+export interface ScriptEngine {
+  /**
+   * Starts a new private copy.
+   * @param read Reads the current state of a key.
+   * @param nowMs The time for all subsequent scripts.
+   * @param isHere Checks undeclared keys. By default all keys are local.
+   * @param knowsCollections The value in the store's `MemoryRules`.
+   */
+  begin(read: ReadKey, nowMs: number, isHere?: BuiltKeys, knowsCollections?: boolean, remote?: RemoteKeys): void;
+  /**
+   * Runs a script. Nothing in the script makes it throw, except KeyNeeded.
+   * @param keys Gets of the keys that the script has declared.
+   * @param waitedMs How long it has waited for reserved keys. If it is omitted, reservations are ignored.
+   */
+  run(script: Script, keys: readonly KeyRequest[], waitedMs?: number): ScriptAnswer;
+  /**
+   * The fast path for a program of small commands on one collection. It needs no `begin`, and changes nothing.
+   * Returns undefined for any other program.
+   * @throws KeyNeeded
+   */
+  runLone(request: ScriptedTransaction, read: ReadKey, nowMs: number): LoneResult | undefined;
+  /** Like `begin` followed by `run`, but runs alongside other scripts. */
+  beginLong(
+    request: ScriptedTransaction,
+    read: ReadKey,
+    nowMs: number,
+    isHere?: BuiltKeys,
+    remote?: RemoteKeys,
+  ): LongScript;
+  /** @param script The program and its declared keys are the result of `splitStagedProgram`. */
+  openStaged(script: Script, keys: readonly Uint8Array[], waitedMs?: number): StagedProgram;
+  /** Stops the staged programs on this node that run a script of this kind, and returns whether there were any. */
+  kill(kind: ScriptKind): boolean;
+  /** Returns why the text is not a valid script, or undefined if it is. */
+  faultOf(text: Uint8Array): Paced<string | undefined>;
+  /** The keys that scripts have accessed since `begin`, in their state at that time. */
+  readonly seen: readonly SeenKey[];
+  /** Returns the combined changes of those scripts. */
+  changes(): readonly KeyRequest[];
+}

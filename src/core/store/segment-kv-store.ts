@@ -1,0 +1,450 @@
+/**
+ * This module is the state machine of raft mode on a segment store. Requests are executed (kv-decisions.ts) in log
+ * order. Memory placement, cleaning, expiry and eviction follow from that order, so replicas hold byte-identical
+ * stores.
+ *
+ * The log time is the segment store's clock. A value that has expired by that clock does not exist, whether or not it
+ * has been removed. `count` and `flush` still count it until it is removed, which for a few thousand values happens
+ * within the call that advances the time.
+ *
+ * The memory pool outlives the segment stores. A flush, the founding of the cluster and a restore each replace the
+ * store, and the old one releases whatever no snapshot holds.
+ */
+import { assert } from '../../base/assert.js';
+import { Fnv32 } from '../../base/fnv.js';
+import { LIMITS } from '../../base/limits.js';
+import { dictionaryOf, type ValuePacker } from '../compression/value-packer.js';
+import { ALL_DATABASES } from './databases.js';
+import { FIRST_TAG } from './index/hash-index.js';
+import { type HashSeed, seedOfCluster, SipKeyHash } from './index/key-hash.js';
+import { KvDecisions } from './kv-decisions.js';
+import type { ExpiryPause } from './log/expiry-pause.js';
+import { type LoggedWrite, UPLOAD_GONE } from './log/logged-writes.js';
+import { Uploads } from './log/uploads.js';
+import { tracksReads } from './reclaim/eviction-policy.js';
+import { type MemoryRules, sameRules } from './reclaim/memory-cap.js';
+import { removeKeys } from './remove-keys.js';
+import type { KeyWrite, ReadReply, ReadRequest, Rejection, WriteReply, WriteRequest } from './requests.js';
+import type { SegmentLayout } from './segments/layout.js';
+import { storeRepacked } from './segments/repacking.js';
+import { SEGMENT_OBJECT_BYTES } from './segments/segment.js';
+import { SegmentStore } from './segments/segment-store.js';
+import { SlabPool } from './segments/slab-pool.js';
+import { type KvState, SegmentKvRestore, SegmentKvSnapshot } from './snapshot/segment-kv-snapshot.js';
+import { cutSnapshot } from './snapshot/snapshot.js';
+import { hashOfStore } from './snapshot/state-hash.js';
+import { LoggedBatches } from './staged/logged-batches.js';
+import type { KvStore, StoreRestore, StoreSnapshot, StoreStats } from './store.js';
+import type { KeyEventBuffer } from './watch/key-event-buffer.js';
+
+/**
+ * The store's options. The layout and key length are configurable for tests; a cluster uses the standard ones on every
+ * node.
+ */
+export interface SegmentKvStoreOptions {
+  readonly layout?: SegmentLayout;
+  readonly maxKeyBytes?: number;
+  /** The compressor, which knows the dictionaries. */
+  readonly packer?: ValuePacker;
+  readonly keyEvents?: KeyEventBuffer;
+  readonly pool?: SlabPool;
+}
+
+/**
+ * The budget of each `advanceTime` call for expiry, cleaning and reaching a lowered memory limit. It amounts to a pause
+ * of about a millisecond.
+ */
+const UPKEEP_BYTES = 256 * 1024;
+/** The number of keys that a flush of one database removes per step, which amounts to a pause of a few milliseconds. */
+const FLUSH_KEYS = 1024;
+const UNFOUNDED: HashSeed = { low: 0, high: 0 };
+
+export class SegmentKvStore implements KvStore {
+  readonly batches = new LoggedBatches();
+  private readonly options: SegmentKvStoreOptions;
+  private readonly pool: SlabPool;
+  private seed = UNFOUNDED;
+  private founded = false;
+  private segments: SegmentStore;
+  /**
+   * The number of writes that took effect, excluding pure expiry changes. Every version is drawn from it, so none
+   * repeats.
+   */
+  private lastVersion = 0;
+  private readonly decisions = new KvDecisions({
+    segments: () => this.segments,
+    nextVersion: () => this.lastVersion + 1,
+    onWritten: (version) => (this.lastVersion = version),
+    onHit: () => this.markAsRead(),
+    logsRequests: true,
+  });
+  private readonly uploads = new Uploads();
+  private readonly packing: LoggedPacking;
+  /** The tags of values read on this node that are not marked yet. They are not part of the replicated state. */
+  private readonly readMarks = new Set<number>();
+
+  constructor(options: SegmentKvStoreOptions = {}) {
+    this.options = options;
+    this.pool = options.pool ?? new SlabPool();
+    this.packing = new LoggedPacking(options.packer);
+    this.segments = this.newStore(UNFOUNDED);
+  }
+
+  get timeMs(): number {
+    return this.segments.clockMs;
+  }
+
+  get clockOffsetMs(): number {
+    return this.segments.clockOffsetMs;
+  }
+
+  set clockOffsetMs(offsetMs: number) {
+    this.segments.clockOffsetMs = offsetMs;
+  }
+
+  get expiryPause(): ExpiryPause | undefined {
+    return this.segments.expiryPause;
+  }
+
+  set expiryPause(pause: ExpiryPause | undefined) {
+    this.segments.expiryPause = pause;
+  }
+
+  /** The underlying segment store, for inspection. */
+  get segmentStore(): SegmentStore {
+    return this.segments;
+  }
+
+  get upkeepDueMs(): number {
+    return this.segments.hasToEvict ? this.timeMs : this.segments.expirer.dueMs;
+  }
+
+  isUpkeepDueAt(timeMs: number): boolean {
+    return (
+      this.segments.hasToEvict ||
+      this.segments.expirer.isDueAt(this.expiryPause === undefined ? timeMs : this.segments.clockAt(timeMs))
+    );
+  }
+
+  get memoryRules(): MemoryRules {
+    const { maxBytes, policy, keepsLarge, knowsCollections, hasSmallRecords, hasLargeElements, patchesAppends } =
+      this.segments.cap;
+    return {
+      maxBytes,
+      policy,
+      ...(keepsLarge ? { keepsLarge } : {}),
+      ...(knowsCollections ? { knowsCollections } : {}),
+      ...(hasSmallRecords ? { hasSmallRecords } : {}),
+      ...(hasLargeElements ? { hasLargeElements } : {}),
+      ...(patchesAppends ? { patchesAppends } : {}),
+    };
+  }
+
+  setMemoryRules(rules: MemoryRules): void {
+    if (!sameRules(rules, this.memoryRules)) this.segments.setCap(rules.maxBytes, rules.policy, rules.keepsLarge);
+    this.segments.cap.knowsCollections ||= rules.knowsCollections === true;
+    this.segments.cap.hasSmallRecords ||= rules.hasSmallRecords === true;
+    this.segments.cap.hasLargeElements ||= rules.hasLargeElements === true;
+    this.segments.cap.patchesAppends ||= rules.patchesAppends === true;
+  }
+
+  applyReadMarks(marks: readonly number[]): void {
+    for (const tag of marks) this.segments.touchTag(tag);
+  }
+
+  takeReadMarks(): readonly number[] {
+    const marks = [...this.readMarks];
+    this.readMarks.clear();
+    return marks;
+  }
+
+  advanceTime(timeMs: number): void {
+    this.segments.tick(timeMs, UPKEEP_BYTES);
+  }
+
+  onFounded(clusterId: string): void {
+    if (this.founded) return;
+    assert(this.lastVersion === 0, 'a cluster is founded before anything is written');
+    this.founded = true;
+    this.seed = seedOfCluster(clusterId);
+    this.startEmpty();
+  }
+
+  apply(write: WriteRequest): WriteReply;
+  apply(write: LoggedWrite): WriteReply | undefined;
+  apply(write: LoggedWrite): WriteReply | undefined {
+    switch (write.type) {
+      case 'flush':
+        return this.batches.refusalOf(write) ?? this.flush(write);
+      case 'stage':
+      case 'resolve':
+      case 'step':
+        return this.batches.apply(this.decisions, write);
+      case 'piece':
+        return this.uploads.add(this.segments, write);
+      case 'finish': {
+        const refusal = this.batches.refusalOf(write.write);
+        if (refusal !== undefined) this.uploads.drop(this.segments, write.upload);
+        return refusal ?? this.uploads.finish(this.segments, this.decisions, write);
+      }
+      case 'execute': {
+        const uploaded = this.uploads.takeWrite(this.segments, write.upload);
+        return uploaded === undefined ? UPLOAD_GONE : this.apply(uploaded);
+      }
+      case 'drop':
+        this.uploads.drop(this.segments, write.upload);
+        return undefined;
+      case 'repack':
+        if (this.packing.takes(write)) storeRepacked(this.segments, write.key, write);
+        return undefined;
+      case 'set':
+      case 'transaction': {
+        const decided = this.batches.refusalOf(write) ?? this.packing.asDecided(write);
+        return decided.type === 'rejected' ? decided : this.decisions.write(decided);
+      }
+      default:
+        return this.batches.refusalOf(write) ?? this.decisions.write(write);
+    }
+  }
+
+  /** Flushes in one step, unless other databases have keys that must stay. */
+  private flush({ database = 0, fromTag = FIRST_TAG }: Extract<WriteRequest, { readonly type: 'flush' }>): WriteReply {
+    const { keyCount, marked } = this.segments.values;
+    if (database !== ALL_DATABASES && (database > 0 || marked.length > 0)) {
+      const { removed, nextTag } = removeKeys(this.segments, fromTag, FLUSH_KEYS, database);
+      return { type: 'flush', removed, ...(nextTag === undefined ? {} : { nextTag }) };
+    }
+    this.startEmpty();
+    this.uploads.onEmptied();
+    return { type: 'flush', removed: keyCount };
+  }
+
+  packsWith(open: number, known: ReadonlySet<number>): void {
+    this.packing.packsWith(open, known);
+  }
+
+  dropUploads(): void {
+    this.uploads.dropAll(this.segments);
+  }
+
+  read(request: ReadRequest, nowMs: number): ReadReply {
+    return this.decisions.read(request, nowMs);
+  }
+
+  stats(): StoreStats {
+    const { keys, totalBytes, ...account } = accountOf(this.segments);
+    const bytesFor = {
+      live: account.liveBytes,
+      dead: account.deadBytes,
+      unused: account.unusedBytes,
+      table: account.tableBytes,
+      index: account.indexBytes,
+      lingering: account.lingeringBytes,
+      idle: account.idleBytes,
+    };
+    return { keys, bytes: totalBytes, bytesFor };
+  }
+
+  stateHash(): string {
+    const { low, high } = this.seed;
+    const own = new Fnv32()
+      .number(this.lastVersion)
+      .number(low)
+      .number(high)
+      .number(this.founded ? 1 : 0);
+    if (this.clockOffsetMs > 0) own.number(this.clockOffsetMs);
+    this.uploads.addTo(own);
+    this.batches.addTo(own);
+    return hashOfStore(this.segments) + own.hex();
+  }
+
+  snapshot(): StoreSnapshot {
+    const { seed, founded, lastVersion, clockOffsetMs } = this;
+    const uploads = this.uploads.list();
+    return new SegmentKvSnapshot(
+      { seed, founded, lastVersion, clockOffsetMs, uploads, batches: this.batches.all },
+      cutSnapshot(this.segments),
+    );
+  }
+
+  startRestore(): StoreRestore {
+    return new SegmentKvRestore({
+      newStore: (seed) => this.newStore(seed),
+      replace: (state, store) => this.replace(state, store),
+    });
+  }
+
+  private replace(state: KvState, store: SegmentStore): void {
+    this.segments.dispose();
+    this.segments = store;
+    this.seed = state.seed;
+    this.founded = state.founded;
+    this.lastVersion = state.lastVersion;
+    this.clockOffsetMs = state.clockOffsetMs;
+    this.uploads.restore(state.uploads);
+    this.batches.replace(state.batches);
+    store.cap.reservedBytes = this.batches.reservedBytes;
+    this.options.keyEvents?.watch.onAllChanged();
+  }
+
+  private newStore(seed: HashSeed): SegmentStore {
+    const store = new SegmentStore({ ...this.options, hash: new SipKeyHash(seed), pool: this.pool });
+    store.values.keyEvents = this.options.keyEvents;
+    return store;
+  }
+
+  /** Replaces the store with an empty one that has the same time and memory limit. */
+  private startEmpty(): void {
+    const before = this.segments;
+    this.segments = this.newStore(this.seed);
+    this.segments.setCap(before.cap.maxBytes, before.cap.policy);
+    this.segments.cap.knowsCollections = before.cap.knowsCollections;
+    this.segments.cap.hasSmallRecords = before.cap.hasSmallRecords;
+    this.segments.cap.hasLargeElements = before.cap.hasLargeElements;
+    this.segments.cap.patchesAppends = before.cap.patchesAppends;
+    this.segments.tick(before.clockMs, 0);
+    this.clockOffsetMs = before.clockOffsetMs;
+    this.expiryPause = before.expiryPause;
+    before.dispose();
+    this.options.keyEvents?.watch.onAllChanged();
+  }
+
+  /**
+   * Marks the value that was just found as recently used. That is replicated state, so the mark goes through the log.
+   */
+  private markAsRead(): void {
+    const { cap, entry } = this.segments;
+    if (!tracksReads(cap.policy) || this.readMarks.size >= LIMITS.maxReadMarks || entry.isTouched) return;
+    this.readMarks.add(entry.tag);
+  }
+}
+
+/**
+ * A breakdown of a store's memory in bytes. Typed arrays are counted exactly, by their allocated size. The objects
+ * around them (one per segment and one per index bucket) are estimated with constants.
+ */
+interface StoreAccount {
+  /** The number of keys with a value, including expired keys that have not been removed yet. */
+  readonly keys: number;
+  /** The number of index entries: keys, and fragments of large values. */
+  readonly entries: number;
+  /** The size of the indexed records, including headers and padding. */
+  readonly liveBytes: number;
+  /** The part of `liveBytes` in fragments of values whose head is not written yet. */
+  readonly headlessBytes: number;
+  /** The size of the dead records in segments that have not been cleaned yet. */
+  readonly deadBytes: number;
+  /** The memory in segments after their last record. */
+  readonly unusedBytes: number;
+  /** The memory of the segments' bitmaps and objects. */
+  readonly tableBytes: number;
+  readonly indexBytes: number;
+  /** The blocks of released segments that readers still pin. */
+  readonly lingeringBytes: number;
+  /** Pool memory that belongs to no segment. It is either untouched or kept for the next segment. */
+  readonly idleBytes: number;
+  /** The sum of all: live + dead + unused + table + index + lingering + idle. */
+  readonly totalBytes: number;
+  /** The amount that is compared with the memory limit `maxBytes`. */
+  readonly chargedBytes: number;
+}
+
+/**
+ * Adds up the memory of one store. If stores share a pool, `lingeringBytes` and `idleBytes` are those of the whole
+ * pool.
+ */
+export function accountOf(store: SegmentStore): StoreAccount {
+  const partition = store.partition;
+  let memoryBytes = 0;
+  let lengths = 0;
+  let tableBytes = 0;
+  for (const segment of partition.table.all()) {
+    memoryBytes += segment.heldBytes;
+    // A segment whose raw bytes were dropped has a length but no memory.
+    lengths += Math.min(segment.length, segment.heldBytes);
+    tableBytes += segment.bitBytes + SEGMENT_OBJECT_BYTES;
+  }
+  const { pool } = store;
+  const liveBytes = partition.table.liveBytes;
+  const indexBytes = partition.index.heldBytes;
+  const lingeringBytes = pool.lingeringBytes;
+  const idleBytes = pool.slabBytes - pool.blockBytes;
+  return {
+    keys: store.values.keyCount,
+    entries: partition.index.size,
+    liveBytes,
+    headlessBytes: partition.headless.bytes,
+    deadBytes: lengths - liveBytes,
+    unusedBytes: memoryBytes - lengths,
+    tableBytes,
+    indexBytes,
+    lingeringBytes,
+    idleBytes,
+    totalBytes: memoryBytes + tableBytes + indexBytes + lingeringBytes + idleBytes,
+    chargedBytes: store.cap.chargedBytes,
+  };
+}
+
+type SetRequest = Extract<KeyWrite, { readonly type: 'set' }>;
+type PackingWrite = Extract<KeyWrite, { readonly type: 'set' | 'transaction' }>;
+
+/**
+ * The rejection of a value compressed with a dropped dictionary, because its leader was far behind in applying the log.
+ */
+const DICTIONARY_GONE: Rejection = {
+  type: 'rejected',
+  code: 'OVERLOADED',
+  message:
+    'the value was compressed with an obsolete dictionary, because the leader had fallen behind; nothing was ' +
+    'changed, send it again',
+};
+
+/**
+ * Handles compressed values in the log of raft mode. The leader compresses with the dictionary that it knows as open,
+ * which an earlier log entry may have replaced. What is stored depends only on the position in the log, so that
+ * replicas agree (I22).
+ */
+class LoggedPacking {
+  private readonly packer: ValuePacker | undefined;
+  /** The number of the dictionary that values are compressed with from this log position on, or 0 if none. */
+  private open = 0;
+  /**
+   * The dictionaries not yet dropped at this log position. The packer may know more, or forget them at a different time
+   * than other nodes.
+   */
+  private known: ReadonlySet<number> = new Set();
+
+  constructor(packer: ValuePacker | undefined) {
+    this.packer = packer;
+  }
+
+  packsWith(open: number, known: ReadonlySet<number>): void {
+    this.open = open;
+    this.known = known;
+  }
+
+  /**
+   * Returns the write to decide. Values compressed with a closed dictionary are decompressed, so that none is stored
+   * after the closing.
+   */
+  asDecided(write: PackingWrite): KeyWrite | Rejection {
+    const sets = write.type === 'set' ? [write] : write.requests.filter((part) => part.type === 'set');
+    const packedWith = sets.filter(({ isPacked }) => isPacked === true).map(({ value }) => dictionaryOf(value, 0));
+    if (packedWith.every((number) => number === this.open)) return write;
+    if (!packedWith.every((number) => this.known.has(number))) return DICTIONARY_GONE;
+    if (write.type === 'set') return this.asStored(write);
+    return { ...write, requests: write.requests.map((part) => (part.type === 'set' ? this.asStored(part) : part)) };
+  }
+
+  /** Returns whether a value may be repacked in this form. */
+  takes({ isPacked, value }: Extract<LoggedWrite, { readonly type: 'repack' }>): boolean {
+    return !isPacked || dictionaryOf(value, 0) === this.open;
+  }
+
+  private asStored(set: SetRequest): SetRequest {
+    const { packer } = this;
+    if (set.isPacked !== true || packer === undefined || dictionaryOf(set.value, 0) === this.open) return set;
+    const { isPacked: _packed, ...plain } = { ...set, value: packer.unpack(set.value, 0, set.value.length) };
+    return plain;
+  }
+}

@@ -1,0 +1,179 @@
+/**
+ * This module maps the offsets of a large string to its fragments. A string that was written whole has its fragments in
+ * order of number. Once it has been patched (patches.ts), its head lists *extents* after the fields of fragments.ts:
+ *
+ *   extent := first fragment (varint) | 2 * length + isPaged (varint)
+ *
+ * An extent is either one fragment as first written, or consecutively numbered *pages*, which are small fragments. A
+ * page may be stored without its trailing zeros. The fragments are still numbered 0..count-1, so cleaning, eviction and
+ * replication need not know about extents.
+ *
+ * From cluster version 10 on a string may be *long*: it continues beyond 64 MiB with larger pages, so that the list of
+ * all its records still fits in the log entry that removes them.
+ */
+import { assert } from '../../../base/assert.js';
+import { ByteReader } from '../../../base/byte-reader.js';
+import { ByteWriter } from '../../../base/byte-writer.js';
+import { concatBytes } from '../../../base/bytes.js';
+import { NumberedRecords, type VisitContent } from '../collections/bucket-records.js';
+import { decodeHeadValue, encodeHeadValue, HEAD_VALUE_BYTES, hasExtents } from './fragments.js';
+import { type SegmentLayout, STANDARD_LAYOUT } from './layout.js';
+import type { RecordSource } from './partition-store.js';
+import type { RecordView } from './record.js';
+
+interface Extent {
+  readonly first: number;
+  readonly bytes: number;
+  readonly isPaged: boolean;
+}
+
+/** The range of a string that one fragment covers. */
+export interface Span {
+  readonly number: number;
+  readonly offset: number;
+  readonly bytes: number;
+}
+
+/** Returns the page size, which is 4 KiB in the standard layout. It is part of the format. */
+export function pageBytesOf(layout: SegmentLayout): number {
+  return layout.fragmentAboveBytes / 4;
+}
+
+/** The offset at which the larger pages begin. No extent crosses it. It is part of the format. */
+const WIDE_PAGES_FROM = 64 * 1024 * 1024;
+
+export function pageBytesAt(layout: SegmentLayout, offset: number): number {
+  return offset < WIDE_PAGES_FROM ? pageBytesOf(layout) : layout.fragmentAboveBytes;
+}
+
+/** Returns the most pages that a string gains by growing from one length to another. */
+export function pagesBetween(layout: SegmentLayout, from: number, end: number): number {
+  if (from < WIDE_PAGES_FROM && end > WIDE_PAGES_FROM)
+    return pagesBetween(layout, from, WIDE_PAGES_FROM) + pagesBetween(layout, WIDE_PAGES_FROM, end);
+  return Math.ceil(Math.max(0, end - from) / pageBytesAt(layout, from));
+}
+
+const ZEROS = new Uint8Array(STANDARD_LAYOUT.fragmentAboveBytes);
+
+export class Extents {
+  /** The number of fragments. */
+  count = 0;
+  valueBytes = 0;
+  private readonly list: Extent[] = [];
+  private readonly layout: SegmentLayout;
+
+  constructor(layout: SegmentLayout) {
+    this.layout = layout;
+  }
+
+  /**
+   * Returns the extents under a head, or undefined if they depend on a fragment that is not local or has a damaged
+   * length. It overwrites `partition.found`.
+   */
+  static of(partition: RecordSource, head: RecordView): Extents | undefined {
+    const extents = new Extents(partition.table.layout);
+    const { count, valueBytes } = decodeHeadValue(head);
+    extents.count = count;
+    if (hasExtents(head)) {
+      const reader = new ByteReader(head.bytes.subarray(head.keyEnd + HEAD_VALUE_BYTES, head.valueEnd));
+      while (extents.valueBytes < valueBytes) {
+        const first = reader.varint();
+        const length = reader.varint();
+        extents.push(first, length >>> 1, (length & 1) === 1);
+      }
+    } else {
+      const records = fragmentsUnder(partition, head);
+      for (let number = 0; number < count && records.find(number) !== 0; number++)
+        extents.push(number, partition.found.valueBytes, false);
+    }
+    return extents.valueBytes === valueBytes ? extents : undefined;
+  }
+
+  /** Returns the value of the head, for fragments of the given version. */
+  encode(version: number): Uint8Array {
+    const writer = new ByteWriter(8 * this.list.length);
+    for (const { first, bytes, isPaged } of this.list) writer.varint(first).varint(2 * bytes + Number(isPaged));
+    return concatBytes([
+      encodeHeadValue({ version, count: this.count, valueBytes: this.valueBytes }),
+      writer.written(),
+    ]);
+  }
+
+  get length(): number {
+    return this.list.length;
+  }
+
+  /** Returns the fragments that overlap a range, in order. */
+  spans(from: number, end: number): Span[] {
+    const spans: Span[] = [];
+    let start = 0;
+    for (const { first, bytes, isPaged } of this.list) {
+      if (start >= end) break;
+      if (start + bytes > from) {
+        const step = isPaged ? pageBytesAt(this.layout, start) : bytes;
+        for (let i = Math.floor(Math.max(0, from - start) / step); i * step < Math.min(bytes, end - start); i++)
+          spans.push({ number: first + i, offset: start + i * step, bytes: Math.min(step, bytes - i * step) });
+      }
+      start += bytes;
+    }
+    return spans;
+  }
+
+  /** Divides a fragment that is longer than a page into pages. The first one keeps its number. */
+  split({ number, bytes }: Span): void {
+    const { list } = this;
+    const pageBytes = pageBytesOf(this.layout);
+    const own = { first: number, bytes: pageBytes, isPaged: true };
+    const rest = { first: this.count, bytes: bytes - pageBytes, isPaged: true };
+    const index = list.findIndex(({ first }) => first === number);
+    list.splice(index, 1, own, rest);
+    this.count += Math.ceil(rest.bytes / pageBytes);
+  }
+
+  /** Adds pages until the string has at least this length. */
+  growTo(valueBytes: number): void {
+    if (valueBytes <= this.valueBytes) return;
+    if (valueBytes > WIDE_PAGES_FROM) this.growTo(WIDE_PAGES_FROM);
+    const pageBytes = pageBytesAt(this.layout, this.valueBytes);
+    const last = this.valueBytes === WIDE_PAGES_FROM ? undefined : this.list.at(-1);
+    if (last?.isPaged === true && last.first + Math.ceil(last.bytes / pageBytes) === this.count) {
+      this.list.pop();
+      this.count = last.first;
+      this.valueBytes -= last.bytes;
+    }
+    const bytes = valueBytes - this.valueBytes;
+    this.push(this.count, bytes, true);
+    this.count += Math.ceil(bytes / pageBytes);
+  }
+
+  private push(first: number, bytes: number, isPaged: boolean): void {
+    this.list.push({ first, bytes, isPaged });
+    this.valueBytes += bytes;
+  }
+}
+
+function fragmentsUnder(partition: RecordSource, head: RecordView): NumberedRecords {
+  const { version, count } = decodeHeadValue(head);
+  return new NumberedRecords(partition, head.key(), version, count);
+}
+
+/** Visits the borrowed parts of a range of a large string in order. It overwrites `partition.found`. */
+export function visitRange(
+  partition: RecordSource,
+  head: RecordView,
+  from: number,
+  end: number,
+  visit: VisitContent,
+): void {
+  const records = fragmentsUnder(partition, head);
+  const extents = Extents.of(partition, head);
+  assert(extents !== undefined, 'the fragments of a value that is read are local');
+  for (const { number, offset, bytes } of extents.spans(from, end)) {
+    const location = records.find(number);
+    assert(location !== 0, 'every fragment of a value is in the index');
+    const [start, stop] = [Math.max(0, from - offset), Math.min(bytes, end - offset)];
+    const stored = partition.found.value().subarray(start, stop);
+    if (stored.length > 0) visit(stored, location);
+    if (stored.length < stop - start) visit(ZEROS.subarray(0, stop - start - stored.length), undefined);
+  }
+}

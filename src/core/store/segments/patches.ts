@@ -1,0 +1,162 @@
+/**
+ * This module overwrites a part of a large string without rewriting the rest, from cluster version 9 on. A *patch*
+ * replaces the pages that it touches and the head, in one atomic step. A fragment is divided into pages when it is first
+ * touched (extents.ts), so no write ever converts a whole value.
+ */
+import { assert } from '../../../base/assert.js';
+import { EMPTY_BYTES } from '../../../base/bytes.js';
+import { LIMITS } from '../../../base/limits.js';
+import type { KvRequest } from '../requests.js';
+import { Extents, pageBytesAt, pageBytesOf } from './extents.js';
+import { decodeHeadValue, hasExtents } from './fragments.js';
+import type { SegmentLayout } from './layout.js';
+import { RECORD_FRAGMENT, RECORD_HEAD, recordBytes, RecordRefs } from './record.js';
+import type { SegmentStore } from './segment-store.js';
+
+export interface Patch {
+  readonly key: Uint8Array;
+  readonly offset: number;
+  readonly value: Uint8Array;
+  /** Whether `offset` is the length of the string, and so becomes 0 if that is evicted. */
+  readonly isAppend?: true;
+}
+
+/** The most that a fragment adds to a head: two extents when it is divided, and one for the growth after that. */
+export const HEAD_BYTES_PER_FRAGMENT = 24;
+
+/** Every page repeats the key, so a string with a longer key is rewritten whole. */
+export function longestPatchedKey(layout: SegmentLayout): number {
+  return pageBytesOf(layout) / 4;
+}
+
+/** Returns whether an overwrite is executed as a patch. It looks up the key. */
+function isPatch(store: SegmentStore, { key, offset, value }: Patch): boolean {
+  const { found, table } = store.partition;
+  if (!store.cap.hasLargeElements || key.length > longestPatchedKey(table.layout)) return false;
+  if (value.length === 0 || value.length > Math.min(LIMITS.largeValueBytes, 4 * table.layout.largestBytes))
+    return false;
+  if (store.lookUp(key, store.clockMs) !== 'hit') return offset > table.layout.fragmentAboveBytes;
+  if (found.kind !== RECORD_HEAD) return !store.entry.isHash && offset + value.length > table.layout.fragmentAboveBytes;
+  return hasExtents(found) || decodeHeadValue(found).count * HEAD_BYTES_PER_FRAGMENT <= table.layout.largestBytes / 4;
+}
+
+/** Returns the patch as which a request is executed, or undefined if it is not one. It looks up the key. */
+export function patchOf(store: SegmentStore, request: KvRequest): Patch | undefined {
+  if (request.type === 'overwrite') return isPatch(store, request) ? request : undefined;
+  if (request.type !== 'append' || !store.cap.patchesAppends) return undefined;
+  const { key, value } = request;
+  if (store.lookUp(key, store.clockMs) !== 'hit' || store.partition.found.kind !== RECORD_HEAD) return undefined;
+  const patch = { key, offset: store.entry.valueBytes, value, isAppend: true } as const;
+  return isPatch(store, patch) ? patch : undefined;
+}
+
+interface PatchPlan {
+  /** The version of the value that is patched, or undefined if there is none. */
+  readonly basis: number | undefined;
+  /** The version of its fragments, or undefined if it has none. */
+  readonly run: number | undefined;
+  readonly expiresAtMs: number;
+  readonly extents: Extents;
+  /** The new content of pages, by number. */
+  readonly pages: ReadonlyMap<number, Uint8Array>;
+  /** The size of the records that are superseded. */
+  readonly replacedBytes: number;
+}
+
+/**
+ * Applies an overwrite for which `isPatch` holds. The key keeps its TTL. If it is evicted to free space, the patch
+ * applies to an empty string.
+ * @throws DcacheError VALUE_TOO_LARGE or STORE_FULL, and then changes nothing.
+ * @returns The new length of the string.
+ */
+export function applyPatch(store: SegmentStore, patch: Patch, version: number): number {
+  const { key } = patch;
+  const end = patch.offset + patch.value.length;
+  // Each new page is a record, so one patch extends a long string by no more than it may extend any other.
+  const existingBytes = end > LIMITS.maxValueBytes && versionOf(store, key) !== undefined ? store.entry.valueBytes : 0;
+  store.checkSizes(key, end - existingBytes);
+  for (;;) {
+    const plan = planPatch(store, patch);
+    let bytes = recordBytes(RECORD_HEAD, key.length, plan.extents.encode(0).length, plan.expiresAtMs > 0);
+    let largestBytes = bytes;
+    for (const { length } of plan.pages.values()) {
+      const size = recordBytes(RECORD_FRAGMENT, key.length, length, false);
+      bytes += size;
+      largestBytes = Math.max(largestBytes, size);
+    }
+    if (bytes > plan.replacedBytes) store.admitGrowth(bytes - plan.replacedBytes);
+    store.allocator.makeSpaceForAll(bytes, largestBytes);
+    if (versionOf(store, key) !== plan.basis) continue;
+    store.commands.together(bytes, () => write(store, key, plan, version, bytes));
+    store.tidy(bytes);
+    return plan.extents.valueBytes;
+  }
+}
+
+function versionOf(store: SegmentStore, key: Uint8Array): number | undefined {
+  return store.lookUp(key, store.clockMs) === 'hit' ? store.entry.version : undefined;
+}
+
+function planPatch(store: SegmentStore, { key, offset: wanted, value, isAppend }: Patch): PatchPlan {
+  const { partition, entry } = store;
+  const { found, table } = partition;
+  const basis = versionOf(store, key);
+  const offset = isAppend === true && basis === undefined ? 0 : wanted;
+  const end = offset + value.length;
+  const expiresAtMs = basis === undefined ? 0 : entry.expiresAtMs;
+  let replacedBytes = basis === undefined ? 0 : found.sizeBytes;
+  const run = basis !== undefined && found.kind === RECORD_HEAD ? decodeHeadValue(found).version : undefined;
+  const small = basis !== undefined && run === undefined ? entry.value() : EMPTY_BYTES;
+  const extents = run === undefined ? new Extents(table.layout) : Extents.of(partition, found);
+  assert(extents !== undefined, 'the fragments of a value that is patched are local');
+
+  const pages = new Map<number, Uint8Array>();
+  const copyIn = (at: number, bytes: Uint8Array): void => {
+    for (const span of extents.spans(at, at + bytes.length)) {
+      const part = bytes.subarray(Math.max(0, span.offset - at), span.offset + span.bytes - at);
+      const start = Math.max(0, at - span.offset);
+      const before = pages.get(span.number) ?? EMPTY_BYTES;
+      const page = start + part.length <= before.length ? before : new Uint8Array(start + part.length);
+      if (page !== before) page.set(before);
+      page.set(part, start);
+      pages.set(span.number, page);
+    }
+  };
+  const oldCount = extents.count;
+  extents.growTo(Math.max(end, small.length));
+  copyIn(0, small);
+  for (const span of extents.spans(offset, end)) {
+    if (run === undefined || span.number >= oldCount) continue;
+    const location = partition.findFragment(key, partition.keyTag(key), run, span.number);
+    assert(location !== 0, 'every fragment of a value is in the index');
+    replacedBytes += found.sizeBytes;
+    if (span.bytes > pageBytesAt(table.layout, span.offset)) extents.split(span);
+    copyIn(span.offset, found.value());
+  }
+  copyIn(offset, value);
+  for (let number = oldCount; number < extents.count; number++) if (!pages.has(number)) pages.set(number, EMPTY_BYTES);
+  return { basis, run, expiresAtMs, extents, pages, replacedBytes };
+}
+
+function write(store: SegmentStore, key: Uint8Array, plan: PatchPlan, version: number, bytes: number): void {
+  const { partition, placement, values } = store;
+  const { expiresAtMs, run = values.nextRun() } = plan;
+  const tag = partition.keyTag(key);
+  const superseded = new RecordRefs();
+  for (const [number, page] of plan.pages) {
+    const pageTag = partition.hash.fragmentTag(tag, run, number);
+    const old = partition.findFragment(key, tag, run, number);
+    if (old !== 0) superseded.add(pageTag, old, partition.found.sizeBytes);
+    const size = recordBytes(RECORD_FRAGMENT, key.length, page.length, false);
+    const to = partition.append(placement.place('write', size), RECORD_FRAGMENT, key, page, run, 0, number, size);
+    store.commands.put(to, pageTag, superseded);
+    superseded.clear();
+  }
+  const head = plan.extents.encode(run);
+  const expires = expiresAtMs > 0;
+  const size = recordBytes(RECORD_HEAD, key.length, head.length, expires);
+  const to = partition.append(placement.place('write', size), RECORD_HEAD, key, head, version, expiresAtMs, 0, size);
+  if (plan.run === undefined) return values.replace(key, to, tag, expires ? bytes : 0, store.clockMs);
+  superseded.add(tag, partition.find(tag, key, 0, key.length), partition.found.sizeBytes);
+  values.put(key, to, tag, superseded, expires ? bytes - plan.replacedBytes : 0);
+}

@@ -1,0 +1,584 @@
+/**
+ * This module is the store for one copy of the data. It takes keys and values and decides where they are placed. Its
+ * state is a function of the sequence of mutating calls, with the times and versions that they carry. Replicas in raft
+ * mode that apply the same log therefore hold byte-identical stores (`stateHash`), including cleaning, expiry and
+ * eviction.
+ *
+ * The time is an argument, and never runs backwards here: an earlier time counts as the largest one seen. Lookups
+ * change nothing. A change that cannot be made throws a DcacheError and leaves every value unchanged.
+ */
+import { assert } from '../../../base/assert.js';
+import { DcacheError } from '../../../base/errors.js';
+import { LIMITS } from '../../../base/limits.js';
+import { ValuePacker } from '../../compression/value-packer.js';
+import { HashStore } from '../collections/hash-store.js';
+import { NONE_MARKED } from '../databases.js';
+import { earliestExpiry, type ExpiryPause } from '../log/expiry-pause.js';
+import { Cleaner } from '../reclaim/cleaner.js';
+import { type EvictionPolicy, tracksReads } from '../reclaim/eviction-policy.js';
+import { Evictor } from '../reclaim/evictor.js';
+import { Expirer, PartialDeletes } from '../reclaim/expirer.js';
+import { MemoryCap } from '../reclaim/memory-cap.js';
+import { Reclaim, type ReliefTerms, type WantedSegment } from '../reclaim/reclaim.js';
+import { SpaceAllocator } from '../reclaim/space-allocator.js';
+import { HEAD_VALUE_BYTES } from './fragments.js';
+import { type Location, segmentOf, STANDARD_LAYOUT } from './layout.js';
+import type { LocationCommands } from './location-commands.js';
+import { PartitionStore } from './partition-store.js';
+import { Placement } from './placement.js';
+import {
+  beginsKey,
+  type KeyRecordKind,
+  MAX_48_BITS,
+  RECORD_HEAD,
+  RECORD_PACKED,
+  RECORD_VALUE,
+  recordBytes,
+  RecordRefs,
+  RecordView,
+} from './record.js';
+import { SlabPool } from './slab-pool.js';
+import type { Condition, LookUp, SegmentStoreOptions, StoreCounters } from './store-options.js';
+import { StoredEntry } from './stored-entry.js';
+import { type FragmentRun, Values } from './values.js';
+
+/** The maximum bytes that cleaning moves per byte written, which is enough for victims that are 7/8 live. */
+const CLEANING_PER_BYTE = 8;
+const EXPIRY_PER_WRITE_BYTES = 128;
+/** The bytes counted for each change in addition to its record, so that deletes also drive cleaning. */
+const CHANGE_BYTES = 32;
+export class SegmentStore {
+  readonly partition: PartitionStore;
+  readonly commands: LocationCommands;
+  readonly cap: MemoryCap;
+  readonly placement: Placement;
+  readonly cleaner: Cleaner;
+  readonly values: Values;
+  readonly hashes: HashStore;
+  readonly expirer: Expirer;
+  readonly evictor: Evictor;
+  readonly allocator: SpaceAllocator;
+  /** Frees memory that is shared with other stores, in ecc mode. */
+  private readonly reclaim: Reclaim;
+  /** The result of the last successful lookup. It is valid until the next lookup or change. */
+  readonly entry: StoredEntry;
+  readonly pool: SlabPool;
+  private readonly maxKeyBytes: number;
+  private readonly maxValueBytes: number;
+  private readonly refs = new RecordRefs();
+  private readonly view = new RecordView();
+  private readonly makeSpaceFor = (sizeBytes: number): void => this.allocator.makeSpace(sizeBytes);
+  /** The latest time seen. */
+  private clock = 0;
+  /** How far the store's clock is ahead of the wall clock (log-clock.ts). It is replicated together with the clock. */
+  clockOffsetMs = 0;
+  /** The caller sets it before it passes in a new log time. It is not part of images or snapshots. */
+  expiryPause: ExpiryPause | undefined;
+  /** The bytes that changes have written. In ecc mode, maintenance lets the sum decay. */
+  recentBytes = 0;
+  /**
+   * Set while a change must be one atomic step for replicas. Cleaning is then deferred to `catchUp`, which does it for
+   * `owedBytes`.
+   */
+  leavesCleaning = false;
+  private owedBytes = 0;
+  /** The number of times that segments were abandoned as lost here. It is not part of the state. */
+  losses = 0;
+
+  constructor(options: SegmentStoreOptions) {
+    this.maxKeyBytes = options.maxKeyBytes ?? LIMITS.maxKeyBytes;
+    this.maxValueBytes = options.maxValueBytes ?? LIMITS.maxValueBytes;
+    this.partition =
+      options.partition ??
+      new PartitionStore(options.pool ?? new SlabPool(), options.layout ?? STANDARD_LAYOUT, options.hash);
+    this.pool = this.partition.pool;
+    assert(
+      this.partition.table.layout.largestBytes >= 2 * this.maxKeyBytes,
+      'the largest key fits a segment with a fragment',
+    );
+    const commands = options.intercept?.(this.partition) ?? this.partition;
+    this.commands = commands;
+    this.cap = new MemoryCap(this.partition);
+    this.cap.restore(options.maxBytes ?? Infinity, options.policy ?? 'noeviction', 0);
+    this.placement = new Placement(this.partition, commands, this.cap);
+    this.cleaner = new Cleaner(this.partition, commands, this.cap, this.placement, options.cleansAtRest);
+    this.values = new Values(this.partition, commands, this.placement, this.cap);
+    const partialDeletes = new PartialDeletes(this.partition, this.values);
+    this.expirer = new Expirer(this.partition, partialDeletes, this.values);
+    const { partition, cap, placement, cleaner, values } = this;
+    this.evictor = new Evictor({ partition, commands, cap, placement, cleaner, values, partialDeletes });
+    this.allocator = new SpaceAllocator(this);
+    const wallMs = (): number => this.clock - this.clockOffsetMs;
+    const earliestExpiryMs = (): number =>
+      this.expiryPause === undefined ? 0 : earliestExpiry(this.expiryPause, this.clock) - this.clockOffsetMs;
+    this.hashes = new HashStore({
+      partition,
+      commands,
+      cap,
+      placement,
+      allocator: this.allocator,
+      values,
+      wallMs,
+      earliestExpiryMs,
+    });
+    this.reclaim = new Reclaim({
+      cap,
+      cleaner,
+      expirer: this.expirer,
+      evictor: this.evictor,
+      allocator: this.allocator,
+    });
+    this.entry = new StoredEntry(this.partition, this.values, options.packer ?? new ValuePacker());
+    this.adopt(options.state);
+  }
+
+  /** The largest time that a change has carried, in milliseconds. */
+  get clockMs(): number {
+    return this.clock;
+  }
+
+  /** The counters that another store needs, in addition to the partition, to continue with it. */
+  get counters(): StoreCounters {
+    const { keyCount, expiringBytes, largeValues, marked } = this.values;
+    const { liveFrom } = this.partition;
+    const { clock: clockMs, clockOffsetMs } = this;
+    return { clockMs, clockOffsetMs, keys: keyCount, expiringBytes, largeValues, liveFrom, marked };
+  }
+
+  /** Returns all memory to the pool. The store must not be used afterwards. */
+  dispose(): void {
+    for (const segment of this.partition.table.all()) segment.dropBytes();
+  }
+
+  /** Looks up a key at `nowMs`. On a hit, `entry` describes the value. It changes nothing. */
+  lookUp(key: Uint8Array, nowMs: number): LookUp {
+    const { partition } = this;
+    const tag = partition.keyTag(key);
+    const location = partition.find(tag, key, 0, key.length);
+    if (location === 0) return 'miss';
+    if (this.isBroken(tag, location)) return 'miss';
+    const { expiresAtMs } = partition.found;
+    if (expiresAtMs > 0 && expiresAtMs <= this.clockAt(nowMs)) return 'expired';
+    this.entry.tag = tag;
+    this.entry.location = location;
+    return 'hit';
+  }
+
+  /**
+   * The fast path of `lookUp` for small values, with one index probe and no expiry check. Sealed data is verified.
+   * `unsure` means that a full lookup is needed, or that something is wrong.
+   */
+  peek(key: Uint8Array): 'hit' | 'miss' | 'unsure' {
+    const { partition, entry } = this;
+    const tag = partition.keyTag(key);
+    const location = partition.find(tag, key, 0, key.length);
+    entry.tag = tag;
+    // Another key may have the same tag, or this key may be corrupt.
+    if (location === 0) return partition.index.first(tag) === 0 ? 'miss' : 'unsure';
+    const { kind } = partition.found;
+    if ((kind !== RECORD_VALUE && kind !== RECORD_PACKED) || !partition.isReadable(location)) return 'unsure';
+    entry.location = location;
+    return 'hit';
+  }
+
+  /**
+   * Sets the value of `key`. It copies both, and neither may be a view into this store. `version` and `expiresAtMs` are
+   * in 0..2^48-1, and an expiry of 0 means never. Returns false and changes nothing if `condition` does not hold.
+   * @param isPacked Whether the value has been compressed by compression/value-packer.ts.
+   * @throws DcacheError KEY_TOO_LARGE, VALUE_TOO_LARGE or STORE_FULL.
+   */
+  set(
+    key: Uint8Array,
+    value: Uint8Array,
+    version: number,
+    nowMs: number,
+    expiresAtMs = 0,
+    condition?: Condition,
+    isPacked = false,
+  ): boolean {
+    this.checkSizes(key, value.length);
+    assert(version >= 0 && version <= MAX_48_BITS && expiresAtMs <= MAX_48_BITS, 'versions and times have 48 bits');
+    const { partition } = this;
+    this.advanceClock(nowMs);
+    const tag = partition.keyTag(key);
+    if (condition !== undefined && !this.holds(condition, tag, key)) {
+      this.tidy(0);
+      return false;
+    }
+    const expires = expiresAtMs > 0;
+    const isLarge = value.length > partition.table.layout.fragmentAboveBytes;
+    assert(!isLarge || !isPacked, 'a packed value fits a record');
+    const kind = isLarge ? RECORD_HEAD : isPacked ? RECORD_PACKED : RECORD_VALUE;
+    const size = recordBytes(kind, key.length, isLarge ? HEAD_VALUE_BYTES : value.length, expires);
+    const totalBytes = isLarge ? this.largeBytes(key, value.length) : size;
+    this.allocator.admit(totalBytes, tag, key, this.clock);
+    if (isLarge) {
+      const run = this.values.beginRun(key, tag);
+      try {
+        this.values.addToRun(run, value, this.makeSpaceFor);
+        this.allocator.makeSpace(size);
+      } catch (error) {
+        this.values.dropRun(run);
+        throw error;
+      }
+      this.putRecord(kind, key, this.values.headOf(run), version, expiresAtMs, tag, size, size + run.fragmentBytes);
+    } else {
+      this.allocator.makeSpace(size);
+      this.putRecord(kind, key, value, version, expiresAtMs, tag, size, size);
+    }
+    this.tidy(totalBytes);
+    return true;
+  }
+
+  /**
+   * Returns whether a value of this size can be set on the fast path: it fits in the open segment, and any existing
+   * value is small and unexpired. If so, `setFast` may follow, with no other lookup or change in between.
+   */
+  canSetFast(key: Uint8Array, valueBytes: number, nowMs: number): boolean {
+    const { partition, entry } = this;
+    const isSmall = key.length <= this.maxKeyBytes && valueBytes <= partition.table.layout.fragmentAboveBytes;
+    if (!isSmall || this.cap.isLimited) return false;
+    if (this.placement.availableBytes('write') < recordBytes(RECORD_VALUE, key.length, valueBytes, true)) return false;
+    const found = this.peek(key);
+    if (found === 'miss') entry.location = 0;
+    if (found !== 'hit') return found === 'miss';
+    const { expiresAtMs } = partition.found;
+    return expiresAtMs === 0 || expiresAtMs > this.clockAt(nowMs);
+  }
+
+  /** Like `set` at the store's time. It must follow `canSetFast`, whose lookup it reuses. */
+  setFast(key: Uint8Array, value: Uint8Array, version: number, expiresAtMs: number, isPacked: boolean): void {
+    const { partition, refs } = this;
+    const { tag, location } = this.entry;
+    const kind = isPacked ? RECORD_PACKED : RECORD_VALUE;
+    const size = recordBytes(kind, key.length, value.length, expiresAtMs > 0);
+    let expiringBytes = expiresAtMs > 0 ? size : 0;
+    refs.clear();
+    if (location !== 0) {
+      refs.add(tag, location, partition.found.sizeBytes);
+      if (partition.found.expiresAtMs > 0) expiringBytes -= partition.found.sizeBytes;
+    }
+    const to = partition.append(this.placement.headOf('write'), kind, key, value, version, expiresAtMs, 0, size);
+    this.values.put(key, to, tag, refs, expiringBytes);
+    this.tidy(size);
+  }
+
+  /**
+   * Ensures that the stored data may grow by `bytes` through the writes that follow.
+   * @throws DcacheError STORE_FULL
+   */
+  admitGrowth(bytes: number, mayUseReserve = false): void {
+    if (mayUseReserve) this.allocator.admitConsumerGrowth(bytes, this.clock);
+    else this.allocator.admitGrowth(bytes, this.clock);
+  }
+
+  /**
+   * Starts a value of `totalBytes` that arrives in pieces, after checking that there is space for it now. It copies
+   * `key`. The value becomes visible with `setRun`, and an unwanted run must be dropped. Several runs may be in
+   * progress, even for the same key.
+   * @throws DcacheError KEY_TOO_LARGE, VALUE_TOO_LARGE or STORE_FULL.
+   */
+  beginRun(key: Uint8Array, totalBytes: number, nowMs: number): FragmentRun {
+    this.checkSizes(key, totalBytes);
+    this.advanceClock(nowMs);
+    const tag = this.partition.keyTag(key);
+    this.allocator.admit(this.largeBytes(key, totalBytes), tag, key, this.clock);
+    // `slice()` of a Buffer would not copy.
+    return this.values.beginRun(new Uint8Array(key), tag);
+  }
+
+  /**
+   * Writes the next bytes of the value.
+   * @throws DcacheError STORE_FULL, after which the run must be dropped.
+   */
+  addToRun(run: FragmentRun, bytes: Uint8Array): void {
+    this.values.addToRun(run, bytes, this.makeSpaceFor);
+    this.tidy(bytes.length);
+  }
+
+  /**
+   * Like `set`, with the run's value.
+   * @throws DcacheError STORE_FULL, after which the run must be dropped.
+   */
+  setRun(run: FragmentRun, version: number, nowMs: number, expiresAtMs: number): void {
+    this.advanceClock(nowMs);
+    const { key, tag, fragmentBytes } = run;
+    const size = recordBytes(RECORD_HEAD, key.length, HEAD_VALUE_BYTES, expiresAtMs > 0);
+    this.allocator.makeSpace(size);
+    this.putRecord(RECORD_HEAD, key, this.values.headOf(run), version, expiresAtMs, tag, size, size + fragmentBytes);
+    this.tidy(size);
+  }
+
+  /** Discards what has been written of a run. */
+  dropRun(run: FragmentRun): void {
+    this.values.dropRun(run);
+    this.tidy(0);
+  }
+
+  /** Deletes the value of `key`. Returns false and changes nothing if there is none or `condition` does not hold. */
+  delete(key: Uint8Array, nowMs: number, condition?: Condition): boolean {
+    this.advanceClock(nowMs);
+    const { partition } = this;
+    const tag = partition.keyTag(key);
+    const location = partition.find(tag, key, 0, key.length);
+    let done = false;
+    if (location !== 0) {
+      const { expiresAtMs } = partition.found;
+      const expired = expiresAtMs > 0 && expiresAtMs <= this.clock;
+      if (expired || condition === undefined || this.holds(condition, tag, key)) {
+        partition.readAt(location, this.view);
+        done = !expired && !this.values.isBroken(tag, this.view);
+        this.values.remove(tag, location, this.view, expired ? 'expire' : 'delete');
+      }
+    }
+    this.tidy(0);
+    return done;
+  }
+
+  /**
+   * Changes the expiry time of `key`, where 0 means never. A large value is not rewritten. `version` may be the value's
+   * current one. Returns false if there is no value, `condition` does not hold, or the value itself was evicted to free
+   * space.
+   * @throws DcacheError STORE_FULL
+   */
+  setExpiry(key: Uint8Array, expiresAtMs: number, version: number, nowMs: number, condition?: Condition): boolean {
+    assert(version >= 0 && version <= MAX_48_BITS && expiresAtMs <= MAX_48_BITS, 'versions and times have 48 bits');
+    this.advanceClock(nowMs);
+    const { partition } = this;
+    const tag = partition.keyTag(key);
+    const isThere = this.holds(condition ?? { type: 'present' }, tag, key) && this.holds({ type: 'present' }, tag, key);
+    if (!isThere) {
+      this.tidy(0);
+      return false;
+    }
+    // Reclaiming memory may free the segment that holds the value.
+    const content = partition.found.value().slice();
+    const { kind, number } = partition.found;
+    assert(beginsKey(kind), 'a key was found by its first record');
+    const size = recordBytes(kind, key.length, content.length, expiresAtMs > 0);
+    this.allocator.makeSpace(size);
+    const old = partition.find(tag, key, 0, key.length);
+    if (old === 0) return false;
+    const oldSize = partition.found.sizeBytes;
+    const oldExpires = partition.found.expiresAtMs > 0;
+    const valueBytes = this.values.storedBytes(tag, old, partition.found);
+    this.refs.clear();
+    this.refs.add(tag, old, oldSize);
+    const expiringBytes = (expiresAtMs > 0 ? valueBytes - oldSize + size : 0) - (oldExpires ? valueBytes : 0);
+    const segment = this.placement.place('write', size);
+    const to = partition.append(segment, kind, key, content, version, expiresAtMs, number, size);
+    this.values.put(key, to, tag, this.refs, expiringBytes);
+    this.tidy(size);
+    return true;
+  }
+
+  /**
+   * Atomically deletes all keys whose values have versions below `liveFrom`, and returns their number. No record
+   * changes; the expirer removes them like expired ones.
+   */
+  flush(liveFrom: number): number {
+    const { keyCount, largeValues } = this.values;
+    this.partition.flush(liveFrom);
+    this.expirer.restartFromScratch();
+    this.values.restore(0, largeValues, 0, NONE_MARKED);
+    return keyCount;
+  }
+
+  /**
+   * Removes the fragments whose head was never written. A primary that takes over from another does this first, in its
+   * own epoch.
+   */
+  dropHeadless(): void {
+    for (const { tag, location, sizeBytes } of this.partition.headless.list()) {
+      this.values.removeFragment(tag, location, sizeBytes, 'delete');
+    }
+  }
+
+  /**
+   * Removes everything in sealed segments whose bytes no node has any more. The key `count` stays exact if no value has
+   * ever been written in fragments; otherwise a lost fragment counts as a key.
+   */
+  lose(numbers: readonly number[]): void {
+    this.losses++;
+    this.values.keyEvents?.onAllChanged();
+    const byNumber = new Map(numbers.map((number) => [number, new RecordRefs()]));
+    for (const { tag, location } of this.partition.recordsIn(new Set(numbers))) {
+      byNumber.get(segmentOf(location))?.add(tag, location, 0);
+    }
+    for (const [number, records] of byNumber) {
+      this.commands.lose(number, records);
+      this.values.onLost(records.count);
+    }
+  }
+
+  /** Marks a key's value as read, for `lru`. This is a change like any other, so all replicas must receive it. */
+  touch(key: Uint8Array): void {
+    this.touchTag(this.partition.keyTag(key));
+  }
+
+  /**
+   * Marks every record with this tag as read. A tag identifies a key in four bytes of a log, and a spurious mark is
+   * harmless.
+   */
+  touchTag(tag: number): void {
+    if (!tracksReads(this.cap.policy)) return;
+    const { index, table } = this.partition;
+    for (let location = index.first(tag); location !== 0; location = index.next(tag)) {
+      if (this.cap.isOfNode && this.cap.policy === 'lru') table.countRead(location);
+      else table.touch(location);
+    }
+  }
+
+  /** Whether values must and can be evicted to bring the store below a lowered memory limit. */
+  get hasToEvict(): boolean {
+    const { cap, values } = this;
+    if (!cap.isLimited || cap.policy === 'noeviction') return false;
+    return this.partition.table.liveBytes > cap.liveLimitBytes && (cap.policy === 'lru' || values.expiringBytes > 0);
+  }
+
+  /**
+   * Advances the time without a write, and spends about `budgetBytes` on expiry, cleaning and reaching a lowered limit.
+   */
+  tick(nowMs: number, budgetBytes: number): void {
+    this.advanceClock(nowMs);
+    this.expirer.step(this.clock, budgetBytes);
+    if (this.hasToEvict) this.allocator.evictTo(this.cap.liveLimitBytes, budgetBytes);
+    this.cleaner.step(budgetBytes);
+    this.cap.settle();
+  }
+
+  /** Runs `Reclaim.step`, which changes the store. */
+  relieve(nowMs: number, budgetBytes: number, terms: ReliefTerms = {}): boolean {
+    this.advanceClock(nowMs);
+    return this.reclaim.step(this.clock, budgetBytes, terms);
+  }
+
+  /**
+   * With `lru`, the rank of the segment that would be evicted next (`Segment.rank`), or Infinity if there is none. It
+   * is 0 with other policies.
+   */
+  get coldestAt(): number {
+    return this.cap.policy === 'lru' ? this.evictor.lasting.coldestAt : 0;
+  }
+
+  /** Runs `Reclaim.wantedElsewhere`, which changes nothing. */
+  reclaimElsewhere(nowMs: number, isLastResort: boolean, mayEmpty = true): WantedSegment | undefined {
+    return this.reclaim.wantedElsewhere(this.clockAt(nowMs), isLastResort, mayEmpty);
+  }
+
+  /** Runs `Reclaim.stepIn`, which changes the store. */
+  relieveIn(wanted: WantedSegment, nowMs: number): void {
+    this.advanceClock(nowMs);
+    this.reclaim.stepIn(wanted, this.clock);
+  }
+
+  /**
+   * Changes the memory limit; Infinity means none. A limit below current usage is accepted. Writes that need more
+   * memory are then refused until deletes, expiry or eviction have brought the store below it, incrementally over the
+   * following calls.
+   */
+  setCap(maxBytes: number, policy: EvictionPolicy, keepsLarge = false): void {
+    this.cap.policy = policy;
+    this.cap.keepsLarge = keepsLarge;
+    this.cap.setMaxBytes(maxBytes);
+  }
+
+  /** Adopts the state that the commands of `partition` have left, so that requests can be decided on it. */
+  private adopt(state: StoreCounters | undefined): void {
+    this.placement.adopt();
+    this.partition.nothingDueBeforeMs = 0;
+    this.partition.flush(state?.liveFrom ?? 0);
+    if (state === undefined) return;
+    this.clock = state.clockMs;
+    this.clockOffsetMs = state.clockOffsetMs;
+    this.values.restore(state.expiringBytes, state.largeValues, state.keys, state.marked);
+  }
+
+  private largeBytes(key: Uint8Array, valueBytes: number): number {
+    return Values.largeBytes(key.length, valueBytes, this.partition.table.layout.largestBytes - key.length);
+  }
+
+  /** @throws DcacheError KEY_TOO_LARGE or VALUE_TOO_LARGE. */
+  checkSizes(key: Uint8Array, valueBytes: number): void {
+    if (key.length === 0 || key.length > this.maxKeyBytes) {
+      throw new DcacheError('KEY_TOO_LARGE', `the key has ${key.length} bytes; 1 to ${this.maxKeyBytes} are allowed`);
+    }
+    if (valueBytes > this.maxValueBytes) {
+      throw new DcacheError('VALUE_TOO_LARGE', `the value has ${valueBytes} bytes; the limit is ${this.maxValueBytes}`);
+    }
+  }
+
+  /** Advances the clock and returns the store's resulting time. */
+  advanceClock(nowMs: number): number {
+    return (this.clock = this.clockAt(nowMs));
+  }
+
+  /** Returns what the clock would be if it were advanced. All that expires by then has ceased to exist at `nowMs`. */
+  clockAt(nowMs: number): number {
+    const { expiryPause: pause } = this;
+    return Math.max(this.clock, pause === undefined ? nowMs : Math.min(nowMs, pause.sinceMs));
+  }
+
+  private holds(condition: Condition, tag: number, key: Uint8Array): boolean {
+    const { found } = this.partition;
+    const location = this.partition.find(tag, key, 0, key.length);
+    const isThere =
+      location !== 0 && !this.isBroken(tag, location) && (found.expiresAtMs === 0 || found.expiresAtMs > this.clock);
+    switch (condition.type) {
+      case 'absent':
+        return !isThere;
+      case 'present':
+        return isThere;
+      case 'version':
+        return isThere && found.version === condition.version;
+    }
+  }
+
+  /**
+   * Returns whether the value in `found` at `location` has lost a fragment and therefore counts as missing. `found` is
+   * left unchanged.
+   */
+  private isBroken(tag: number, location: Location): boolean {
+    const { found } = this.partition;
+    if (found.kind !== RECORD_HEAD) return false;
+    this.partition.readAt(location, this.view);
+    const isBroken = this.values.isBroken(tag, this.view);
+    this.partition.readAt(location, found);
+    return isBroken;
+  }
+
+  private putRecord(
+    kind: KeyRecordKind,
+    key: Uint8Array,
+    content: Uint8Array,
+    version: number,
+    expiresAtMs: number,
+    tag: number,
+    size: number,
+    totalBytes: number,
+  ): void {
+    const segment = this.placement.place('write', size);
+    const to = this.partition.append(segment, kind, key, content, version, expiresAtMs, 0, size);
+    this.values.replace(key, to, tag, expiresAtMs > 0 ? totalBytes : 0, this.clock);
+  }
+
+  get owesCleaning(): boolean {
+    return this.owedBytes > 0;
+  }
+
+  /** Does some of the deferred cleaning, about `budgetBytes` of moves. */
+  catchUp(budgetBytes: number): void {
+    const bytes = Math.min(this.owedBytes, budgetBytes / CLEANING_PER_BYTE);
+    this.owedBytes = this.cleaner.step(bytes * CLEANING_PER_BYTE) ? this.owedBytes - bytes : 0;
+    this.cap.settle();
+  }
+
+  /** Does the cleaning and expiry that accompany a change which has written this many bytes. */
+  tidy(writtenBytes: number): void {
+    this.recentBytes += writtenBytes;
+    if (this.leavesCleaning) return void (this.owedBytes += writtenBytes + CHANGE_BYTES);
+    this.cleaner.step((writtenBytes + CHANGE_BYTES) * CLEANING_PER_BYTE);
+    this.expirer.step(this.clock, EXPIRY_PER_WRITE_BYTES);
+    this.cap.settle();
+  }
+}

@@ -1,0 +1,499 @@
+/**
+ * This module holds a store's segments by number, with their totals. It opens, grows, seals and releases segments as
+ * instructed; PartitionStore manages their contents.
+ */
+import { assert } from '../../../base/assert.js';
+import { hashBytes } from './byte-hash.js';
+import {
+  type Location,
+  MAX_SEGMENTS,
+  offsetOf,
+  PAGE_BYTES,
+  type SegmentLayout,
+  segmentOf,
+  SPAN_BYTES,
+} from './layout.js';
+import { lineSumsOf } from './line-sums.js';
+import { type Head, NO_STRIPE, Segment, SEGMENT_OBJECT_BYTES } from './segment.js';
+import type { SlabPool } from './slab-pool.js';
+
+/** A segment's initial allocation is about the memory already held divided by this number. */
+const FIRST_STEP_SHARE = 128;
+
+/** A segment's metadata, without its bytes. */
+export interface SegmentFacts {
+  readonly number: number;
+  readonly serial: number;
+  readonly state: 'open' | 'sealed';
+  readonly liveBytes: number;
+  readonly stripe: number;
+  readonly checksum: number;
+  readonly soonestExpiryMs: number;
+  readonly live: Uint8Array;
+  readonly touched: Uint8Array;
+}
+
+/** A segment as it is sent to another replica. */
+export interface SegmentImage extends SegmentFacts {
+  /** The bytes up to the segment's length. */
+  readonly bytes: Uint8Array;
+}
+
+/** Identifies a sealed segment by its number and checksum. */
+export interface SealedListing {
+  readonly number: number;
+  readonly checksum: number;
+}
+
+export class SegmentTable {
+  readonly layout: SegmentLayout;
+  readonly pool: SlabPool;
+  /** The segments by number. Entry 0 stays empty. */
+  private readonly segments: (Segment | undefined)[] = [undefined];
+  private liveTotal = 0;
+  /** No number from 1 up to this one, exclusive, is free. */
+  private usedBelow = 1;
+  private chargedTotal = 0;
+  private writtenTotal = 0;
+  private openCount = 0;
+  private droppedTotal = 0;
+  private bitTotal = 0;
+  private segmentCount = 0;
+  private readonly openSegments = new Set<Segment>();
+  /** The last known coldest sealed segment of each head. */
+  private readonly coldestKnown: Record<Head, Segment | undefined> = { write: undefined, move: undefined };
+  /** The time on the pool's clock at which the first segment from another replica arrived. */
+  private restoredAt: number | undefined;
+
+  constructor(pool: SlabPool, layout: SegmentLayout) {
+    this.pool = pool;
+    this.layout = layout;
+  }
+
+  /** The bytes of all indexed records, including fragments without a head. */
+  get liveBytes(): number {
+    return this.liveTotal;
+  }
+
+  /**
+   * The bytes that the segments count towards the memory limit. This depends only on the executed commands, so it is
+   * equal on all replicas.
+   */
+  get chargedBytes(): number {
+    return this.chargedTotal;
+  }
+
+  /** The memory of the segments' bitmaps and objects, in addition to their blocks. */
+  get overheadBytes(): number {
+    return this.bitTotal + this.segmentCount * SEGMENT_OBJECT_BYTES;
+  }
+
+  /** The memory that the open segments may still allocate until they are full. */
+  get openGrowthBytes(): number {
+    let bytes = 0;
+    for (const segment of this.openSegments) bytes += segment.chargedBytes - segment.heldBytes - segment.bitBytes;
+    return bytes;
+  }
+
+  /** The bytes of all records in the segments, live and dead. */
+  get writtenBytes(): number {
+    return this.writtenTotal;
+  }
+
+  /** The number of segments whose raw bytes are not local. */
+  get droppedCount(): number {
+    return this.droppedTotal;
+  }
+
+  /** The number of segments in use. */
+  get count(): number {
+    return this.segmentCount;
+  }
+
+  /** The number of segments ever opened, which is the largest serial. */
+  get opened(): number {
+    return this.openCount;
+  }
+
+  /** Returns segment `number`, which must be in use. */
+  get(number: number): Segment {
+    const segment = this.segments[number];
+    if (segment === undefined) assert(false, 'a named segment is in use');
+    return segment;
+  }
+
+  maybe(number: number): Segment | undefined {
+    return this.segments[number];
+  }
+
+  /** The sealed segment with the lowest rank. The segments are searched again only after one of `coldestKnown` has gone. */
+  get coldest(): Segment | undefined {
+    const known = this.coldestKnown;
+    if (this.isGone(known.write) || this.isGone(known.move)) {
+      known.write = known.move = undefined;
+      for (const segment of this.segments) if (segment !== undefined) this.noteIfColdest(segment);
+    }
+    const { write, move } = known;
+    return write === undefined || (move !== undefined && isColder(move, write)) ? move : write;
+  }
+
+  private isGone(segment: Segment | undefined): boolean {
+    return segment !== undefined && (segment.state !== 'sealed' || this.segments[segment.number] !== segment);
+  }
+
+  /** Must be called for every segment that becomes sealed. Segments of one head keep their order as time passes. */
+  private noteIfColdest(segment: Segment): void {
+    if (segment.state !== 'sealed') return;
+    const known = this.coldestKnown[segment.head];
+    if (known === undefined || isColder(segment, known)) this.coldestKnown[segment.head] = segment;
+  }
+
+  /** Yields the segments in use, in order of number. */
+  *all(): IterableIterator<Segment> {
+    for (const segment of this.segments) if (segment !== undefined) yield segment;
+  }
+
+  /** One more than the largest number ever used. */
+  get limit(): number {
+    return this.segments.length;
+  }
+
+  /** Returns the lowest free number for a segment of at least `sizeBytes`, or 0 if all are in use. */
+  lowestFree(sizeBytes: number): number {
+    while (this.segments[this.usedBelow] !== undefined) this.usedBelow++;
+    for (let number = Math.max(this.usedBelow, this.layout.firstOfSize(sizeBytes)); number <= MAX_SEGMENTS; number++) {
+      if (this.segments[number] === undefined) return number;
+    }
+    return 0;
+  }
+
+  open(number: number, head: Head = 'write'): void {
+    // The buffer grows by doubling only if that saves a noticeable share of the store's memory.
+    const sizeBytes = this.layout.sizeBytes(number);
+    let firstBytes = PAGE_BYTES;
+    while (firstBytes < sizeBytes && firstBytes * FIRST_STEP_SHARE < this.chargedTotal) firstBytes *= 2;
+    const segment = new Segment(this.pool, number, ++this.openCount, sizeBytes, firstBytes);
+    segment.head = head;
+    this.put(segment);
+    this.chargedTotal += segment.chargedBytes;
+  }
+
+  /** Extends an open segment by `sizeBytes` and returns its previous length. */
+  grow(segment: Segment, sizeBytes: number): number {
+    assert(segment.state === 'open', 'records are appended to open segments');
+    const at = segment.length;
+    this.bitTotal -= segment.bitBytes;
+    segment.reserve(at + sizeBytes);
+    this.bitTotal += segment.bitBytes;
+    segment.length = at + sizeBytes;
+    this.writtenTotal += sizeBytes;
+    return at;
+  }
+
+  /** Rolls back and zeroes the bytes of an open segment from `length` on. */
+  rewind(number: number, length: number): void {
+    const segment = this.get(number);
+    assert(segment.state === 'open' && length <= segment.length, 'only the end of an open segment is undone');
+    segment.bytes.fill(0, length, segment.length);
+    this.writtenTotal -= segment.length - length;
+    segment.length = length;
+    segment.expiryTally = undefined;
+  }
+
+  /** Marks the record of `sizeBytes` at `location` as live. */
+  setLive(location: Location, sizeBytes: number): void {
+    const segment = this.get(segmentOf(location));
+    segment.setLive(offsetOf(location));
+    segment.liveBytes += sizeBytes;
+    this.liveTotal += sizeBytes;
+  }
+
+  /** Marks the live record of `sizeBytes` at `location` as dead. */
+  setDead(location: Location, sizeBytes: number): void {
+    const segment = this.get(segmentOf(location));
+    assert(segment.isLive(offsetOf(location)), 'a removed record was live');
+    segment.clearLive(offsetOf(location));
+    segment.liveBytes -= sizeBytes;
+    this.liveTotal -= sizeBytes;
+  }
+
+  /** Marks the record at `location` as read at least `reads` times since it was written. */
+  touch(location: Location, reads = 1): void {
+    const segment = this.get(segmentOf(location));
+    this.recharge(segment, () => segment.raiseReads(offsetOf(location), reads));
+  }
+
+  /** Counts one more read. Reads on probation count as one, since a burst after a write says little about later use. */
+  countRead(location: Location): void {
+    const segment = this.get(segmentOf(location));
+    this.touch(location, segment.isProtected ? segment.readsOf(offsetOf(location)) + 1 : 1);
+  }
+
+  seal(number: number, stripe: number): void {
+    const segment = this.get(number);
+    assert(segment.state === 'open', 'a sealed segment was open');
+    this.recharge(segment, () => {
+      segment.trim();
+      segment.state = 'sealed';
+    });
+    this.openSegments.delete(segment);
+    this.noteIfColdest(segment);
+    segment.stripe = stripe;
+    segment.checksum = hashBytes(segment.bytes, segment.length, 0);
+  }
+
+  /** Computes the line sums of a sealed segment from bytes that have just been verified. */
+  noteBytes(segment: Segment, bytes = segment.bytes.subarray(0, segment.length)): void {
+    this.setLineSums(segment, lineSumsOf(bytes));
+  }
+
+  setLineSums(segment: Segment, sums: Uint16Array | undefined): void {
+    this.recharge(segment, () => (segment.lineSums = sums));
+  }
+
+  release(number: number): void {
+    const segment = this.get(number);
+    assert(
+      segment.state === 'sealed' && segment.liveBytes === 0,
+      'a released segment is sealed and holds nothing live',
+    );
+    if (!segment.isRaw) this.droppedTotal--;
+    this.chargedTotal -= segment.chargedBytes;
+    this.writtenTotal -= segment.length;
+    this.forget(segment);
+  }
+
+  /** Starts a release. The segment holds nothing any more, but its bytes and number are retained. */
+  beginRelease(number: number): void {
+    const segment = this.get(number);
+    assert(
+      segment.state === 'sealed' && segment.liveBytes === 0 && segment.isRaw,
+      'a segment whose release begins is sealed, raw and holds nothing live',
+    );
+    this.recharge(segment, () => (segment.state = 'releasing'));
+    this.writtenTotal -= segment.length;
+    segment.soonestExpiryMs = Infinity;
+  }
+
+  /**
+   * Starts to abandon a segment whose bytes exist nowhere. It holds nothing afterwards, but its number is retained.
+   * Returns the bytes that were live.
+   */
+  beginLoss(number: number): number {
+    const segment = this.get(number);
+    assert(
+      segment.state === 'sealed' && !segment.isRaw,
+      'a segment that is lost is sealed, and its bytes are not here',
+    );
+    const { liveBytes } = segment;
+    this.recharge(segment, () => (segment.state = 'releasing'));
+    this.writtenTotal -= segment.length;
+    this.liveTotal -= liveBytes;
+    this.droppedTotal--;
+    segment.liveBytes = 0;
+    return liveBytes;
+  }
+
+  /** Rolls back `beginLoss`. The bitmaps of the segment's records were left unchanged. */
+  undoLoss(number: number, liveBytes: number): void {
+    const segment = this.get(number);
+    assert(segment.state === 'releasing' && !segment.isRaw, 'an undone loss was begun');
+    this.recharge(segment, () => (segment.state = 'sealed'));
+    this.writtenTotal += segment.length;
+    this.liveTotal += liveBytes;
+    this.droppedTotal++;
+    this.noteIfColdest(segment);
+    segment.liveBytes = liveBytes;
+  }
+
+  /** Finishes a release, freeing the bytes and the number. */
+  finishRelease(number: number): void {
+    const segment = this.get(number);
+    assert(segment.state === 'releasing', 'a release that is finished was begun');
+    this.forget(segment);
+  }
+
+  /** Rolls back `beginRelease`. */
+  undoRelease(number: number): void {
+    const segment = this.get(number);
+    assert(segment.state === 'releasing', 'an undone release was begun');
+    this.recharge(segment, () => (segment.state = 'sealed'));
+    this.writtenTotal += segment.length;
+    this.noteIfColdest(segment);
+    segment.soonestExpiryMs = 0;
+  }
+
+  /** Rolls back a seal, so that the segment is open again. */
+  undoSeal(number: number): void {
+    const segment = this.get(number);
+    assert(segment.state === 'sealed' && segment.isRaw, 'a seal is undone while the bytes are local');
+    this.recharge(segment, () => (segment.state = 'open'));
+    this.setLineSums(segment, undefined);
+    this.openSegments.add(segment);
+    segment.stripe = NO_STRIPE;
+    segment.checksum = 0;
+  }
+
+  /** Rolls back the opening of the most recently opened segment. */
+  undoOpen(number: number): void {
+    const segment = this.get(number);
+    assert(
+      segment.state === 'open' && segment.length === 0 && segment.serial === this.openCount,
+      'an undone opening was the last, and the segment is empty',
+    );
+    this.chargedTotal -= segment.chargedBytes;
+    this.forget(segment);
+    this.openCount--;
+  }
+
+  /** Releases all segments and resets the table. */
+  clear(): void {
+    for (const segment of this.all()) segment.dropBytes();
+    this.segments.length = 1;
+    this.usedBelow = 1;
+    this.openSegments.clear();
+    this.bitTotal = this.segmentCount = 0;
+    this.liveTotal = this.chargedTotal = this.writtenTotal = this.openCount = this.droppedTotal = 0;
+  }
+
+  /** Drops the raw bytes of a sealed segment whose contents are erasure-coded elsewhere. Its live bits stay. */
+  dropBytes(number: number): void {
+    const segment = this.get(number);
+    assert(segment.state === 'sealed' && segment.isRaw, 'only a sealed segment is folded, and once');
+    this.droppedTotal++;
+    this.recharge(segment, () => segment.dropBytes());
+  }
+
+  /** Restores the bytes of a dropped segment. It copies `bytes` and verifies them against the checksum. */
+  restoreBytes(number: number, bytes: Uint8Array): void {
+    const segment = this.get(number);
+    assert(!segment.isRaw && bytes.length === segment.length, 'restored bytes have the length of the segment');
+    this.recharge(segment, () => segment.fillWith(bytes));
+    this.droppedTotal--;
+    assert(hashBytes(segment.bytes, segment.length, 0) === segment.checksum, 'restored bytes match the checksum');
+    this.noteBytes(segment);
+  }
+
+  /**
+   * Like `restoreBytes`, but through `read`, which verifies the checksum itself. Returns false if the bytes were
+   * unavailable.
+   */
+  readBytes(number: number, read: (target: Uint8Array) => boolean): boolean {
+    const segment = this.get(number);
+    this.recharge(segment, () => segment.fillBy(segment.length, read));
+    if (segment.isRaw) this.droppedTotal--;
+    return segment.isRaw;
+  }
+
+  /** Restores one segment of another replica, copying its bytes. */
+  restore(image: SegmentImage): Segment {
+    const { bytes } = image;
+    const segment = this.restoreFacts(image, bytes.length, (restored) => restored.fillWith(bytes));
+    this.chargedTotal += segment.chargedBytes;
+    return segment;
+  }
+
+  /**
+   * Like `restore`, for a sealed segment of `length` bytes that are erasure-coded elsewhere. The result is the same as
+   * after `dropBytes`.
+   */
+  restoreDropped(facts: SegmentFacts, length: number): Segment {
+    const segment = this.restoreFacts(facts, length, (restored) => restored.reserveBits(length));
+    this.droppedTotal++;
+    this.chargedTotal += segment.chargedBytes;
+    return segment;
+  }
+
+  restoreOpened(opened: number): void {
+    this.openCount = opened;
+  }
+
+  /** @param reserve Allocates memory for `length` bytes of any content, or only for their bitmaps. */
+  private restoreFacts(facts: SegmentFacts, length: number, reserve: (segment: Segment) => void): Segment {
+    const segment = new Segment(this.pool, facts.number, facts.serial, this.layout.sizeBytes(facts.number), PAGE_BYTES);
+    // The age of a restored segment is unknown. Segments that are restored together are ordered by their serials.
+    segment.usedAt = this.restoredAt ??= this.pool.openings;
+    reserve(segment);
+    segment.restoreBits(facts.live, facts.touched);
+    segment.length = length;
+    segment.liveBytes = facts.liveBytes;
+    segment.state = facts.state;
+    this.put(segment);
+    segment.stripe = facts.stripe;
+    segment.checksum = facts.checksum;
+    segment.soonestExpiryMs = facts.soonestExpiryMs;
+    this.liveTotal += facts.liveBytes;
+    this.writtenTotal += length;
+    return segment;
+  }
+
+  private put(segment: Segment): void {
+    const { number } = segment;
+    assert(number >= 1 && number <= MAX_SEGMENTS, 'a segment number is in range');
+    assert(this.segments[number] === undefined, 'an opened segment was free');
+    while (this.segments.length <= number) this.segments.push(undefined);
+    this.segments[number] = segment;
+    this.bitTotal += segment.bitBytes;
+    this.segmentCount++;
+    if (segment.state === 'open') this.openSegments.add(segment);
+    this.noteIfColdest(segment);
+  }
+
+  private forget(segment: Segment): void {
+    this.bitTotal -= segment.bitBytes;
+    this.segmentCount--;
+    this.openSegments.delete(segment);
+    segment.dropBytes();
+    this.segments[segment.number] = undefined;
+    this.usedBelow = Math.min(this.usedBelow, segment.number);
+  }
+
+  /** Makes a change that alters a segment's charged size, and updates the totals. */
+  private recharge(segment: Segment, change: () => void): void {
+    this.chargedTotal -= segment.chargedBytes;
+    this.bitTotal -= segment.bitBytes;
+    change();
+    this.bitTotal += segment.bitBytes;
+    this.chargedTotal += segment.chargedBytes;
+  }
+}
+
+export function isColder(a: Segment, b: Segment): boolean {
+  return a.rank < b.rank || (a.rank === b.rank && a.serial < b.serial);
+}
+
+/**
+ * The following functions capture segments for another replica, in snapshots of raft mode and transfers of ecc mode.
+ *
+ * Returns the segment's current image. Its bitmaps are copied, while `bytes`, which must be the bytes up to its length,
+ * are included without a copy.
+ */
+export function imageOf(segment: Segment, bytes: Uint8Array): SegmentImage {
+  assert(bytes.length === segment.length, 'a transferred segment is complete');
+  return { ...factsOf(segment), bytes };
+}
+
+/** Returns the segment's metadata, with copies of its bitmaps. Its bytes need not be local. */
+export function factsOf(segment: Segment): SegmentFacts {
+  const { state } = segment;
+  assert(state !== 'releasing', 'a transferred segment is in use');
+  // The bitmap is sized by the length, because the allocated size is not part of the state.
+  const bitBytes = Math.ceil(segment.length / (SPAN_BYTES * 32)) * 4;
+  return {
+    number: segment.number,
+    serial: segment.serial,
+    state,
+    liveBytes: segment.liveBytes,
+    stripe: segment.stripe,
+    checksum: segment.checksum,
+    soonestExpiryMs: segment.soonestExpiryMs,
+    live: segment.live.slice(0, bitBytes),
+    touched: segment.touched.slice(0, bitBytes),
+  };
+}
+
+/** Returns the segment's image with a copy of its bytes, which must be local. */
+export function copyOfSegment(segment: Segment): SegmentImage {
+  assert(segment.isRaw, 'a copied segment is local');
+  return imageOf(segment, segment.bytes.slice(0, segment.length));
+}

@@ -1,0 +1,355 @@
+/**
+ * This module implements one segment: an append-only sequence of records with the store's metadata about it. There is
+ * one object per segment and none per record. Bitmaps with one bit per 16-byte span record which records are live, and
+ * which were touched since they were written.
+ */
+import { assert } from '../../../base/assert.js';
+import { EMPTY_BYTES } from '../../../base/bytes.js';
+import { decodedName, DecodedRecord, type RecordPart } from './decoded-record.js';
+import type { ExpiryTally } from './expiry-tally.js';
+import { PAGE_BYTES, SPAN_BYTES, UNIT_BYTES } from './layout.js';
+import { matchesLineSums } from './line-sums.js';
+import { type Block, clearBlock, Loan, type SlabPool } from './slab-pool.js';
+
+/** The stripe number of a segment that has none: any open segment, and a sealed one in raft mode. */
+export const NO_STRIPE = -1;
+/**
+ * The state of a segment. A `releasing` segment has no live records, but its bytes and number are retained until every
+ * replica that may need them has released it too (docs/internals/replication.md, I9). That state occurs only at a
+ * primary in ecc mode.
+ */
+export type SegmentState = 'open' | 'sealed' | 'releasing';
+/** The purposes of an open segment: new records, or those that cleaning and eviction move. */
+export const HEADS = ['write', 'move'] as const;
+export type Head = (typeof HEADS)[number];
+const SPAN_SHIFT = 4;
+/** Reads are counted up to this number. */
+const MAX_READS = 3;
+/** A protected segment is evicted at this many times the age of one on probation (reclaim/probation.ts). */
+const PROTECTED_LIFETIMES = 6;
+const EMPTY_WORDS = new Int32Array(0);
+const BIT_BYTES_PER_PAGE = PAGE_BYTES / SPAN_BYTES / 8;
+
+/** The estimated size of a segment's objects. Its memory and bitmaps are counted exactly. */
+export const SEGMENT_OBJECT_BYTES = 512;
+
+/** Returns the memory cost of a segment of `bytes`, including its live bits and objects. */
+export function segmentCharge(bytes: number): number {
+  return bytes + bytes / (SPAN_BYTES * 8) + SEGMENT_OBJECT_BYTES;
+}
+
+export class Segment {
+  readonly number: number;
+  /**
+   * The segment's position in opening order, from 1. Numbers are reused but serials are not, and the lowest serial
+   * holds the oldest records.
+   */
+  readonly serial: number;
+  /** The size to which the segment may grow. */
+  readonly sizeBytes: number;
+  state: SegmentState = 'open';
+  /** The head for which the segment was opened. It is `write` if the segment came from another replica or from disk. */
+  head: Head = 'write';
+  /**
+   * The memory allocated so far, borrowed from the pool. It is zero from `length` on, and empty if the raw bytes were
+   * dropped.
+   */
+  bytes: Uint8Array = EMPTY_BYTES;
+  /** The same memory viewed as words. Every record is a whole number of words. */
+  words: Int32Array = EMPTY_WORDS;
+  /** The end of the records, a multiple of 4. Invariant: length <= max(bytes.length, what was dropped) <= sizeBytes. */
+  length = 0;
+  /** The bytes of indexed records. Invariant: liveBytes <= length. */
+  liveBytes = 0;
+  stripe = NO_STRIPE;
+  /** The checksum of bytes[0..length), valid once the segment is sealed. */
+  checksum = 0;
+  /**
+   * A lower bound on the expiry time of the live records. It is not raised when one is removed, so it may be too early.
+   */
+  soonestExpiryMs = Infinity;
+  /**
+   * The average time at which the records were last written or found to have been read, on the pool's clock, which is
+   * local to this node. Records that cleaning moves keep their age.
+   */
+  usedAt: number;
+  /** Called while the bytes are still there, if a backup needs them (snapshot/cut-segments.ts). */
+  beforeDrop: ((segment: Segment) => void) | undefined = undefined;
+  /** Set by expiring-keys.ts, and dropped with the bytes. */
+  expiryTally: ExpiryTally | undefined;
+  private liveBits: Uint8Array = EMPTY_BYTES;
+  /** Empty until the first touch. */
+  private touchedBits: Uint8Array = EMPTY_BYTES;
+  /** The checksums of the lines as they were sealed, if known. They outlast the bytes. Only the table sets them. */
+  lineSums: Uint16Array | undefined;
+  private decoded: Map<number, DecodedRecord> | undefined;
+  private readonly pool: SlabPool;
+  private readonly firstBytes: number;
+  private block: Block | undefined;
+
+  /** @param firstBytes The size of the first allocation, a power of two from 4 KiB to `sizeBytes`. */
+  constructor(pool: SlabPool, number: number, serial: number, sizeBytes: number, firstBytes: number) {
+    this.pool = pool;
+    this.number = number;
+    this.serial = serial;
+    this.sizeBytes = sizeBytes;
+    this.firstBytes = firstBytes;
+    this.usedAt = ++pool.openings;
+    pool.onOpened?.();
+  }
+
+  /** The size of the block, or 0 if the segment's bytes were dropped. */
+  get heldBytes(): number {
+    return this.bytes.length;
+  }
+
+  /** The memory in addition to the block: bitmaps and line sums. */
+  get bitBytes(): number {
+    return this.liveBits.length + this.touchedBits.length + (this.lineSums?.byteLength ?? 0);
+  }
+
+  /** Whether the raw bytes are local. */
+  get isRaw(): boolean {
+    return this.block !== undefined || this.length === 0;
+  }
+
+  /** Whether the segment's records can be read, moved and removed. Cleaning and eviction skip other segments. */
+  get isCleanable(): boolean {
+    return this.state === 'sealed' && this.block !== undefined;
+  }
+
+  /** Whether its records were moved here by cleaning, or by eviction because they had been read. */
+  get isProtected(): boolean {
+    return this.head === 'move';
+  }
+
+  /** In ecc mode `lru` takes the lowest rank first. It is `usedAt`, except that a protected segment ages more slowly. */
+  get rank(): number {
+    if (!this.isProtected) return this.usedAt;
+    const now = this.pool.openings;
+    return now - (now - this.usedAt) / PROTECTED_LIFETIMES;
+  }
+
+  get availableBytes(): number {
+    return this.state === 'open' ? this.sizeBytes - this.length : 0;
+  }
+
+  /**
+   * The bytes counted towards the memory limit. An open segment counts in full, so that it may always grow. A releasing
+   * segment counts as 0; otherwise a write at the limit would needlessly evict value after value until the other
+   * members had replied.
+   */
+  get chargedBytes(): number {
+    if (this.state === 'releasing') return 0;
+    const memory = this.state === 'open' ? this.sizeBytes : this.bytes.length;
+    return segmentCharge(memory) + (this.touchedBits.length > 0 ? memory / (SPAN_BYTES * 8) : 0);
+  }
+
+  /** Allocates memory for `length` bytes in doubling steps, copying the existing contents. */
+  reserve(length: number): void {
+    assert(length <= this.sizeBytes, 'a segment does not grow past its size');
+    if (length <= this.bytes.length) return;
+    const block = this.pool.allocate(this.blockBytesFor(length));
+    this.moveTo(block);
+    this.pool.setFilling(block, this);
+  }
+
+  /** Allocates memory for a segment that has none, and copies `bytes` into it as its whole contents. */
+  fillWith(bytes: Uint8Array): void {
+    assert(bytes.length <= this.sizeBytes && this.block === undefined, 'the content of a segment fits its size');
+    if (bytes.length > 0) this.moveTo(this.pool.allocate(this.blockBytesFor(bytes.length)), bytes);
+  }
+
+  /**
+   * Like `fillWith`, but without a copy: `read` writes `length` bytes directly into the block. If it fails, this
+   * returns false and changes nothing.
+   */
+  fillBy(length: number, read: (target: Uint8Array) => boolean): boolean {
+    assert(length <= this.sizeBytes && this.block === undefined, 'the content of a segment fits its size');
+    const block = this.pool.allocate(this.blockBytesFor(length));
+    clearBlock(block, length);
+    const isRead = read(block.bytes.subarray(0, length));
+    if (isRead) this.take(block);
+    else this.pool.free(block);
+    return isRead;
+  }
+
+  /** Allocates the bitmap of a new segment whose `length` bytes are not local, as it would be after `dropBytes`. */
+  reserveBits(length: number): void {
+    assert(length <= this.sizeBytes && this.block === undefined, 'a remote segment fits its size');
+    this.liveBits = resized(this.liveBits, this.blockBytesFor(length));
+  }
+
+  /** Releases the memory that a segment which is about to be sealed will not use. */
+  trim(): void {
+    let needed = PAGE_BYTES;
+    while (needed < this.length) needed *= 2;
+    if (needed < this.bytes.length) this.moveTo(this.pool.allocate(needed));
+    else if (this.block !== undefined) this.pool.setFilling(this.block, undefined);
+  }
+
+  /** Releases the memory. The live bits stay, because the records are live although their bytes are not local. */
+  dropBytes(): void {
+    if (this.block !== undefined) this.beforeDrop?.(this);
+    if (this.block !== undefined) this.pool.free(this.block);
+    this.block = undefined;
+    this.bytes = EMPTY_BYTES;
+    this.words = EMPTY_WORDS;
+    this.expiryTally = undefined;
+  }
+
+  decodedAt(offset: number, part: RecordPart = 'record'): DecodedRecord | undefined {
+    return this.decoded?.get(decodedName(offset, part));
+  }
+
+  /** Returns the decoded record at `offset`, which the caller must retain. A new one takes ownership of `words`. */
+  addDecoded(offset: number, part: RecordPart, words: Int32Array): DecodedRecord {
+    this.decoded ??= new Map();
+    return this.decodedAt(offset, part) ?? new DecodedRecord(this.decoded, decodedName(offset, part), words);
+  }
+
+  /** Returns an upper bound on the size of the record at `offset`, from the live bits alone, or else `maxBytes`. */
+  boundOfRecord(offset: number, maxBytes: number): number {
+    const end = Math.min(this.length, offset + maxBytes);
+    let next = (offset & -SPAN_BYTES) + SPAN_BYTES;
+    while (next < end && !this.isLive(next)) next += SPAN_BYTES;
+    return Math.min(end, next + SPAN_BYTES - UNIT_BYTES) - offset;
+  }
+
+  /** Returns whether the `sizeBytes` at `offset` match the line sums. It is false if there are no sums. */
+  isAsNoted(offset: number, sizeBytes: number): boolean {
+    return this.lineSums !== undefined && matchesLineSums(this.lineSums, this.words, offset, sizeBytes);
+  }
+
+  /** Keeps the bytes unchanged until the returned function is called, whatever happens to the segment. */
+  pin(): () => void {
+    const block = this.block;
+    if (block === undefined) return () => undefined;
+    this.pool.pin(block);
+    return () => this.pool.unpin(block);
+  }
+
+  /** Lends the bytes of a sealed, local segment. */
+  lend(): Loan {
+    assert(this.block !== undefined, 'a borrowed segment is local');
+    return new Loan(this.block, this.length);
+  }
+
+  /** Records that the segment's last `sizeBytes` were last used at `usedAt`. */
+  noteUse(usedAt: number, sizeBytes: number): void {
+    this.usedAt += ((usedAt - this.usedAt) * sizeBytes) / this.length;
+  }
+
+  isLive(offset: number): boolean {
+    return bitAt(this.liveBits, offset);
+  }
+
+  setLive(offset: number): void {
+    this.expiryTally?.onLiveChanged(this.bytes, offset, 1);
+    const span = offset >>> SPAN_SHIFT;
+    this.liveBits[span >>> 3] = (this.liveBits[span >>> 3] ?? 0) | (1 << (span & 7));
+  }
+
+  clearLive(offset: number): void {
+    this.expiryTally?.onLiveChanged(this.bytes, offset, -1);
+    clearBit(this.liveBits, offset);
+    if (this.touchedBits.length > 0) clearBit(this.touchedBits, offset);
+  }
+
+  isTouched(offset: number): boolean {
+    return bitAt(this.touchedBits, offset);
+  }
+
+  clearTouched(offset: number): void {
+    if (this.touchedBits.length > 0) clearBit(this.touchedBits, offset);
+  }
+
+  setTouched(offset: number): void {
+    if (this.touchedBits.length === 0) this.touchedBits = new Uint8Array(this.liveBits.length);
+    const span = offset >>> SPAN_SHIFT;
+    this.touchedBits[span >>> 3] = (this.touchedBits[span >>> 3] ?? 0) | (1 << (span & 7));
+  }
+
+  /**
+   * Returns how often the record at `offset` was read, up to MAX_READS. The count is stored in unary in the touched
+   * bits of the record's first spans, so it takes no extra memory. A record that covers fewer spans has a lower
+   * maximum.
+   */
+  readsOf(offset: number): number {
+    if (!this.isTouched(offset)) return 0;
+    let reads = 1;
+    while (this.canCount(offset, reads) && this.isTouched(offset + reads * SPAN_BYTES)) reads++;
+    return reads;
+  }
+
+  /** Raises the read count of the record at `offset` to `reads`, or to its maximum. */
+  raiseReads(offset: number, reads: number): void {
+    for (let read = 0; read < reads && (read === 0 || this.canCount(offset, read)); read++)
+      this.setTouched(offset + read * SPAN_BYTES);
+  }
+
+  /**
+   * Returns whether no live or future record starts in the span with this index, counted from the record at `offset`.
+   */
+  private canCount(offset: number, index: number): boolean {
+    const at = offset + index * SPAN_BYTES;
+    return index < MAX_READS && at + SPAN_BYTES <= this.length && !this.isLive(at);
+  }
+
+  private blockBytesFor(length: number): number {
+    let held = Math.max(this.firstBytes, this.bytes.length);
+    while (held < length) held *= 2;
+    return held;
+  }
+
+  private moveTo(block: Block, content = this.bytes.subarray(0, this.length)): void {
+    clearBlock(block, content.length);
+    block.bytes.set(content);
+    this.take(block);
+  }
+
+  private take(block: Block): void {
+    if (this.block !== undefined) this.pool.free(this.block);
+    this.block = block;
+    this.bytes = block.bytes;
+    this.words = block.words;
+    this.liveBits = resized(this.liveBits, block.bytes.length);
+    if (this.touchedBits.length > 0) this.touchedBits = resized(this.touchedBits, block.bytes.length);
+  }
+
+  /** Copies another replica's bitmaps into a segment whose bytes or bits have just been allocated. */
+  restoreBits(live: Uint8Array, touched: Uint8Array): void {
+    assert(live.length <= this.liveBits.length && touched.length <= this.liveBits.length, 'bits fit their segment');
+    this.liveBits.set(live);
+    this.expiryTally = undefined;
+    if (touched.length === 0) return;
+    this.touchedBits = new Uint8Array(this.liveBits.length);
+    this.touchedBits.set(touched);
+  }
+
+  /** The borrowed bitmap of the spans that hold a live record, starting at the lowest bit. */
+  get live(): Uint8Array {
+    return this.liveBits;
+  }
+
+  get touched(): Uint8Array {
+    return this.touchedBits;
+  }
+}
+
+function resized(bits: Uint8Array, heldBytes: number): Uint8Array {
+  const other = new Uint8Array((heldBytes / PAGE_BYTES) * BIT_BYTES_PER_PAGE);
+  other.set(bits.subarray(0, other.length));
+  return other;
+}
+
+/** Returns the bit of the span at `offset`. */
+export function bitAt(bits: Uint8Array, offset: number): boolean {
+  const span = offset >>> SPAN_SHIFT;
+  return (((bits[span >>> 3] ?? 0) >>> (span & 7)) & 1) !== 0;
+}
+
+function clearBit(bits: Uint8Array, offset: number): void {
+  const span = offset >>> SPAN_SHIFT;
+  bits[span >>> 3] = (bits[span >>> 3] ?? 0) & ~(1 << (span & 7));
+}

@@ -1,0 +1,445 @@
+/**
+ * This module handles whole values, however many records they take: which records to supersede or remove with a value,
+ * and how to read and write a large one. It also counts the bytes that have a TTL, which are what `ttl` eviction may
+ * remove.
+ */
+import { assert } from '../../../base/assert.js';
+import { packedLength } from '../../compression/value-packer.js';
+import { recordsUnder, type VisitContent } from '../collections/bucket-records.js';
+import { decodeHashHead } from '../collections/hash-head.js';
+import { LazyFree } from '../collections/lazy-free.js';
+import { recounted, MARK_BYTE, type MarkedCounts, NONE_MARKED } from '../databases.js';
+import type { MemoryCap } from '../reclaim/memory-cap.js';
+import type { KeyEventBuffer } from '../watch/key-event-buffer.js';
+import { visitRange } from './extents.js';
+import { decodeHeadValue, encodeHeadValue, hasExtents } from './fragments.js';
+import { type Location, segmentOf } from './layout.js';
+import type { LocationCommands, RemoveReason } from './location-commands.js';
+import type { PartitionStore } from './partition-store.js';
+import type { Placement } from './placement.js';
+import {
+  copyBytes,
+  beginsKey,
+  isHead,
+  largestValueBytes,
+  RECORD_FRAGMENT,
+  RECORD_HASH_HEAD,
+  RECORD_HEAD,
+  RECORD_PACKED,
+  recordBytes,
+  RecordRefs,
+  RecordView,
+} from './record.js';
+
+/**
+ * Every fragment but the last is at least this long, and at least as long as its key. A shorter remainder of a segment
+ * stays empty.
+ */
+export const MIN_FRAGMENT_BYTES = 2048;
+const MAX_COMPLETE_RUNS = 4096;
+const NO_REFS = new RecordRefs();
+/** A collection with at most this many buckets is deleted in one step, because freeing it lazily would cost more. */
+const FEW_BUCKETS = 16;
+/**
+ * If there is no memory for a lazy-free record, a collection with at most this many buckets is also deleted in one
+ * step. Their list fits in one log entry.
+ */
+const MAX_BUCKETS_PER_STEP = 65_536;
+
+/**
+ * The fragments 0..count-1 of `version` of a large value that is being written. The caller that began the run owns it.
+ */
+export interface FragmentRun {
+  readonly key: Uint8Array;
+  /** The key's tag. */
+  readonly tag: number;
+  readonly version: number;
+  count: number;
+  valueBytes: number;
+  /** The bytes that the fragments take in the store. */
+  fragmentBytes: number;
+}
+
+export class Values {
+  /** The buffer that is notified of each key that changes or is removed. It is not part of the state. */
+  keyEvents: KeyEventBuffer | undefined;
+  readonly remains: LazyFree;
+  private readonly cap: MemoryCap;
+  private readonly head = new RecordView();
+  private readonly store: PartitionStore;
+  private readonly commands: LocationCommands;
+  private readonly placement: Placement;
+  private readonly refs = new RecordRefs();
+  /**
+   * The fragment versions of patched strings that are known to have all their pages, which are too many to check at each
+   * lookup. It is cleared whenever a fragment is removed without its head, and is not part of the state.
+   */
+  private readonly completeRuns = new Set<number>();
+  private expiringBytesTotal = 0;
+  /**
+   * The count of large values, which gives each its own version for its fragments. It is part of the replicated state.
+   */
+  private largeCount = 0;
+  private keyTotal = 0;
+  private markedKeys = NONE_MARKED;
+
+  constructor(store: PartitionStore, commands: LocationCommands, placement: Placement, cap: MemoryCap) {
+    this.remains = new LazyFree(store, commands, placement);
+    this.cap = cap;
+    this.store = store;
+    this.commands = commands;
+    this.placement = placement;
+  }
+
+  /** The bytes of the live values that have a TTL. */
+  get expiringBytes(): number {
+    return this.expiringBytesTotal;
+  }
+
+  get largeValues(): number {
+    return this.largeCount;
+  }
+
+  /**
+   * The number of keys that have a value, including expired ones that are not removed yet. It may be too low after a
+   * loss (`onLost`).
+   */
+  get keyCount(): number {
+    return this.keyTotal;
+  }
+
+  /**
+   * The key counts of the other databases. They are never too low, so that none of their keys is flushed with database
+   * 0. The array is never modified.
+   */
+  get marked(): MarkedCounts {
+    return this.markedKeys;
+  }
+
+  restore(expiringBytes: number, largeCount: number, keyCount: number, marked: MarkedCounts): void {
+    this.completeRuns.clear();
+    this.expiringBytesTotal = expiringBytes;
+    this.largeCount = largeCount;
+    this.keyTotal = keyCount;
+    this.markedKeys = marked;
+  }
+
+  /**
+   * Accounts for records that were lost without being read. A fragment among them counts as a key, because the two
+   * cannot be distinguished. Their databases are unknown too, so the other databases keep their counts.
+   */
+  onLost(records: number): void {
+    this.completeRuns.clear();
+    this.keyTotal = Math.max(0, this.keyTotal - records);
+    this.expiringBytesTotal = Math.min(this.expiringBytesTotal, this.store.table.liveBytes);
+  }
+
+  /**
+   * Returns whether the value whose first record is `view` under `tag` has lost a fragment. Such a value no longer
+   * exists, and its remaining records only await removal. For a large value this overwrites `store.found`.
+   */
+  isBroken(tag: number, view: RecordView): boolean {
+    if (view.kind !== RECORD_HEAD) return false;
+    const { version, count } = decodeHeadValue(view);
+    if (this.completeRuns.has(version)) return false;
+    const key = view.key().slice();
+    let remembers = hasExtents(view);
+    for (let number = 0; number < count; number++) {
+      if (this.store.findFragment(key, tag, version, number) !== 0) continue;
+      if (this.store.unsettled === 0) return true;
+      remembers = false;
+    }
+    if (this.completeRuns.size === MAX_COMPLETE_RUNS) this.completeRuns.clear();
+    if (remembers) this.completeRuns.add(version);
+    return false;
+  }
+
+  /**
+   * Lists the records of the value whose first record is `view` at `location` under `tag`. It overwrites `store.found`.
+   */
+  collect(tag: number, location: Location, view: RecordView, refs: RecordRefs): void {
+    refs.add(tag, location, view.sizeBytes);
+    if (isHead(view.kind)) this.collectFragments(view, refs);
+  }
+
+  /**
+   * Returns the total record size of the value whose first record is `view` under `tag`. For a large value this
+   * overwrites `store.found`.
+   */
+  storedBytes(tag: number, location: Location, view: RecordView): number {
+    if (view.kind === RECORD_HASH_HEAD) return view.sizeBytes + decodeHashHead(view).storedBytes;
+    this.refs.clear();
+    this.collect(tag, location, view, this.refs);
+    return this.refs.totalBytes();
+  }
+
+  /** Returns a new, unique version for a value's numbered records. */
+  nextRun(): number {
+    return ++this.largeCount;
+  }
+
+  /**
+   * Makes the record at `to` the value of `key` under `tag`, replacing the records in `supersedes`. `expiringBytes` is
+   * the change in the bytes that have a TTL.
+   */
+  put(key: Uint8Array, to: Location, tag: number, supersedes: RecordRefs, expiringBytes: number): void {
+    this.commands.put(to, tag, supersedes);
+    this.keyEvents?.onPut(key, supersedes.count === 0);
+    // This follows the command, so that each command starts with the counters of its predecessors.
+    if (supersedes.count === 0) {
+      this.keyTotal++;
+      if (key[0] === MARK_BYTE) this.markedKeys = recounted(this.markedKeys, key, 1);
+    }
+    this.expiringBytesTotal += expiringBytes;
+  }
+
+  /**
+   * Like `put`, replacing whatever the key currently holds.
+   * @param expiringBytes The bytes of the new value, if it has a TTL.
+   */
+  replace(key: Uint8Array, to: Location, tag: number, expiringBytes: number, nowMs = 0): void {
+    const { store, refs, head } = this;
+    const old = store.find(tag, key, 0, key.length);
+    refs.clear();
+    if (old === 0) return this.put(key, to, tag, refs, expiringBytes);
+    const expires = store.found.expiresAtMs > 0;
+    // In raft mode an expired key may still be stored when it is overwritten.
+    if (expires && store.found.expiresAtMs <= nowMs) this.emitRemoval(store.found, 'expire');
+    const view = store.found.kind === RECORD_HASH_HEAD ? head : store.found;
+    if (view === head) store.readAt(old, head);
+    if (!this.leavesRemains(view)) {
+      this.collect(tag, old, view, refs);
+      return this.put(key, to, tag, refs, expiringBytes - (expires ? refs.totalBytes() : 0));
+    }
+    this.commands.together(head.sizeBytes, () => {
+      refs.add(tag, old, head.sizeBytes);
+      this.put(key, to, tag, refs, expiringBytes - (expires ? this.storedBytes(tag, old, head) : 0));
+      this.remains.leave(tag, head);
+    });
+  }
+
+  /** Returns whether all records of the value whose first record is `view` can be read. */
+  isWhole(view: RecordView): boolean {
+    return this.missingSegment(view) === 0;
+  }
+
+  /**
+   * Returns the number of a non-local segment that may hold a fragment of the value, or 0 if all that exists of it is
+   * local.
+   */
+  missingSegment(view: RecordView): number {
+    if (!isHead(view.kind) || this.store.table.droppedCount === 0) return 0;
+    const records = recordsUnder(this.store, view);
+    for (const number of records.all()) {
+      // A record that was lost with its segment, or deleted earlier, needs no removal.
+      if (records.find(number) === 0 && this.store.unsettled !== 0) return segmentOf(this.store.unsettled);
+    }
+    return 0;
+  }
+
+  /**
+   * Removes the value whose first record is `view` at `location`. Returns the bytes that have become dead, which for a
+   * large collection are only its head.
+   */
+  remove(tag: number, location: Location, view: RecordView, reason: RemoveReason): number {
+    if (this.leavesRemains(view)) {
+      this.commands.together(view.sizeBytes, () => {
+        this.removeFirst(tag, location, view, reason);
+        this.remains.leave(tag, view);
+      });
+      return view.sizeBytes;
+    }
+    this.refs.clear();
+    this.collect(tag, location, view, this.refs);
+    const bytes = this.refs.totalBytes();
+    this.endKey(view, bytes, reason);
+    return bytes;
+  }
+
+  /**
+   * Reports that the value whose first record is `view` is about to be removed. Leftovers of a flush or an earlier
+   * removal no longer count as keys.
+   */
+  private emitRemoval(view: RecordView, reason: RemoveReason): void {
+    if (this.keyEvents === undefined || !beginsKey(view.kind) || this.store.isFlushed(view)) return;
+    if (reason !== 'delete') this.keyEvents.watch.onRemoved(reason, view);
+    if (this.keyEvents.isWanted) this.keyEvents.onEnded(view.key(), reason);
+  }
+
+  /**
+   * Removes a collection's key by its first record alone. In the same step, its buckets must get another head or a
+   * lazy-free record.
+   */
+  removeFirst(tag: number, location: Location, view: RecordView, reason: RemoveReason): void {
+    const bytes = this.storedBytes(tag, location, view);
+    this.refs.clear();
+    this.refs.add(tag, location, view.sizeBytes);
+    this.endKey(view, bytes, reason);
+  }
+
+  /**
+   * Removes `refs`, the first of which is `view`.
+   * @param bytes The size of the entire value.
+   */
+  private endKey(view: RecordView, bytes: number, reason: RemoveReason): void {
+    this.emitRemoval(view, reason);
+    this.commands.remove(this.refs, reason);
+    // Flushed records are no longer counted.
+    if (this.store.isFlushed(view)) return;
+    this.keyTotal = Math.max(0, this.keyTotal - 1);
+    this.markedKeys = this.markedWithout(view);
+    if (view.expiresAtMs > 0) this.expiringBytesTotal = Math.max(0, this.expiringBytesTotal - bytes);
+  }
+
+  private leavesRemains(view: RecordView): boolean {
+    if (view.kind !== RECORD_HASH_HEAD) return false;
+    const { count } = decodeHeadValue(view);
+    if (count > MAX_BUCKETS_PER_STEP) return true;
+    // Overflow records are found through their buckets, which only lazy freeing has repaired if they are damaged.
+    const isMuch = count > FEW_BUCKETS || decodeHashHead(view).overflowBytes > 0;
+    return (this.cap.knowsCollections && isMuch && this.remains.hasPlaceFor(view)) || !this.isWhole(view);
+  }
+
+  private markedWithout({ bytes, keyStart, keyEnd }: RecordView): MarkedCounts {
+    if (bytes[keyStart] !== MARK_BYTE) return this.markedKeys;
+    return recounted(this.markedKeys, bytes.subarray(keyStart, keyEnd), -1);
+  }
+
+  /**
+   * Removes the local fragments of the large value whose head is `view`. The value then no longer exists, and the head
+   * only waits for the other fragments. Returns the bytes that have become dead.
+   */
+  removeFragments(view: RecordView, reason: RemoveReason): number {
+    this.completeRuns.clear();
+    const records = recordsUnder(this.store, view);
+    this.refs.clear();
+    for (const number of records.all()) {
+      const location = records.find(number);
+      if (location !== 0) this.refs.add(records.tagOf(number), location, this.store.found.sizeBytes);
+    }
+    if (this.refs.count === 0) return 0;
+    const bytes = this.refs.totalBytes();
+    this.commands.remove(this.refs, reason);
+    if (view.expiresAtMs > 0 && !this.store.isFlushed(view)) this.expiringBytesTotal -= bytes;
+    return bytes;
+  }
+
+  /**
+   * Returns the minimum bytes that a large value takes in fragments and head. Gaps at the ends of segments are
+   * additional.
+   */
+  static largeBytes(keyBytes: number, valueBytes: number, fragmentBytes: number): number {
+    const count = Math.ceil(valueBytes / fragmentBytes);
+    return valueBytes + (count + 1) * (keyBytes + 24) + 32;
+  }
+
+  /** Starts a large value. Nothing refers to its fragments until the head that `headOf` describes is put. */
+  beginRun(key: Uint8Array, tag: number): FragmentRun {
+    return { key, tag, version: ++this.largeCount, count: 0, valueBytes: 0, fragmentBytes: 0 };
+  }
+
+  /**
+   * Writes the next bytes of a value as fragments. `makeSpace` frees space for a record of the given size, or throws,
+   * in which case what has been written stays until `dropRun`.
+   */
+  addToRun(run: FragmentRun, bytes: Uint8Array, makeSpace: (bytes: number) => void): void {
+    const { key, tag, version } = run;
+    for (let at = 0; at < bytes.length;) {
+      const length = this.spaceForFragment(key.length, bytes.length - at, makeSpace);
+      const size = recordBytes(RECORD_FRAGMENT, key.length, length, false);
+      const segment = this.placement.place('write', size);
+      const piece = bytes.subarray(at, at + length);
+      const to = this.store.append(segment, RECORD_FRAGMENT, key, piece, version, 0, run.count, size);
+      this.commands.put(to, this.store.hash.fragmentTag(tag, version, run.count), NO_REFS);
+      at += length;
+      run.count++;
+      run.valueBytes += length;
+      run.fragmentBytes += size;
+    }
+  }
+
+  /** Returns the head value for the fragments of a run. */
+  headOf({ version, count, valueBytes }: FragmentRun): Uint8Array {
+    return encodeHeadValue({ version, count, valueBytes });
+  }
+
+  /** Removes the fragments of a run that never got its head. Their bytes need not be local. */
+  dropRun({ version }: FragmentRun): void {
+    this.refs.clear();
+    for (const fragment of this.store.headless.list()) {
+      if (fragment.version === version) this.refs.add(fragment.tag, fragment.location, fragment.sizeBytes);
+    }
+    if (this.refs.count > 0) this.commands.remove(this.refs, 'delete');
+  }
+
+  /** Returns the value of a run that never got its head, in its own memory. All its bytes must be local. */
+  joinRun({ key, tag, version, count, valueBytes }: FragmentRun): Uint8Array {
+    const joined = new Uint8Array(valueBytes);
+    let at = 0;
+    for (let number = 0; number < count; number++) {
+      this.fragmentAt(key, tag, version, number);
+      const piece = this.store.found.value();
+      copyBytes(piece, joined, at);
+      at += piece.length;
+    }
+    return joined;
+  }
+
+  /** Removes one fragment that never got a head, or whose value is being removed while its head is not local. */
+  removeFragment(tag: number, location: Location, sizeBytes: number, reason: RemoveReason): void {
+    this.completeRuns.clear();
+    this.refs.clear();
+    this.refs.add(tag, location, sizeBytes);
+    this.commands.remove(this.refs, reason);
+  }
+
+  /** Returns the length of the value in `view`. */
+  valueBytes(view: RecordView): number {
+    if (isHead(view.kind)) return decodeHeadValue(view).valueBytes;
+    return view.kind === RECORD_PACKED ? packedLength(view.bytes, view.keyEnd) : view.valueBytes;
+  }
+
+  /** Copies the large value whose head is `view` to `target` at `at`. */
+  copyFragments(view: RecordView, target: Uint8Array, at: number): void {
+    let cursor = at;
+    this.eachFragment(view, (piece) => {
+      copyBytes(piece, target, cursor);
+      cursor += piece.length;
+    });
+  }
+
+  /** Visits the parts of a large value in order. */
+  eachFragment(head: RecordView, visit: VisitContent): void {
+    if (hasExtents(head)) visitRange(this.store, head, 0, Infinity, visit);
+    else recordsUnder(this.store, head).eachWithContent(visit);
+  }
+
+  private collectFragments(head: RecordView, refs: RecordRefs): void {
+    const records = recordsUnder(this.store, head);
+    for (const number of records.all()) {
+      const location = records.find(number);
+      if (location !== 0) refs.add(records.tagOf(number), location, this.store.found.sizeBytes);
+      else assert(this.store.unsettled === 0, 'every fragment of a deleted value is local or lost');
+    }
+  }
+
+  private fragmentAt(key: Uint8Array, tag: number, version: number, number: number): Location {
+    const location = this.store.findFragment(key, tag, version, number);
+    assert(location !== 0, 'every fragment of a value is in the index');
+    return location;
+  }
+
+  /** Returns how many of a value's remaining bytes the next fragment takes. */
+  private spaceForFragment(keyBytes: number, remaining: number, makeSpace: (bytes: number) => void): number {
+    const enough = Math.min(remaining, Math.max(MIN_FRAGMENT_BYTES, keyBytes));
+    let fits = largestValueBytes(RECORD_FRAGMENT, keyBytes, this.placement.availableBytes('write'), false);
+    if (fits < enough) {
+      const wanted = recordBytes(RECORD_FRAGMENT, keyBytes, remaining, false);
+      const size = Math.min(wanted, this.store.table.layout.largestBytes);
+      makeSpace(size);
+      this.placement.place('write', size);
+      fits = largestValueBytes(RECORD_FRAGMENT, keyBytes, this.placement.availableBytes('write'), false);
+    }
+    return Math.min(remaining, fits);
+  }
+}

@@ -1,0 +1,141 @@
+/**
+ * This module holds the segments that a node has cut for a backup, until they are sent (docs/internals/backup.md).
+ *
+ * Records never change in place, so a cut copies only the open segments and the live bitmaps. A sealed segment stays in
+ * its store, and is copied if the store drops it early. Pinning it instead would count towards the memory limit.
+ *
+ *   batch := (partition number live-bytes(varints) checksum(4 bytes) length bitmap length padding records)*
+ */
+import { ByteReader } from '../../../base/byte-reader.js';
+import type { ByteWriter } from '../../../base/byte-writer.js';
+import { DcacheError } from '../../../base/errors.js';
+import { LIMITS } from '../../../base/limits.js';
+import { hashBytes } from '../segments/byte-hash.js';
+import { UNIT_BYTES } from '../segments/layout.js';
+import type { PartitionStore } from '../segments/partition-store.js';
+import type { Segment } from '../segments/segment.js';
+
+/** The share of the cut bytes that may be held as copies of dropped segments. */
+const COPIED_SHARE = 0.05;
+
+export interface CutSegment {
+  readonly partition: number;
+  readonly number: number;
+  readonly liveBytes: number;
+  readonly checksum: number;
+  readonly live: Uint8Array;
+  readonly bytes: Uint8Array;
+}
+
+type Uncopied = Omit<CutSegment, 'bytes'> & { readonly store: PartitionStore };
+
+export class CutSegments {
+  private readonly inStores = new Map<Segment, Uncopied>();
+  private readonly copies: CutSegment[] = [];
+  /** By how much the copies may still grow. */
+  private spareBytes: number = LIMITS.captureCopyBytes;
+  private readonly onOverflow: () => void;
+
+  /** @param onOverflow Called, within a change of a store, when the copies exceed their budget. All is released by then. */
+  constructor(onOverflow: () => void) {
+    this.onOverflow = onOverflow;
+  }
+
+  /** Cuts a store between two changes, and returns the size of its segments. */
+  add(partition: number, store: PartitionStore): number {
+    let sizeBytes = 0;
+    for (const segment of store.table.all()) {
+      const { number, liveBytes, checksum, length } = segment;
+      if (liveBytes === 0) continue;
+      const live = segment.live.slice();
+      sizeBytes += length;
+      if (segment.state === 'open') {
+        const bytes = segment.bytes.slice(0, length);
+        this.copies.push({ partition, number, liveBytes, live, bytes, checksum: hashBytes(bytes, length, 0) });
+      } else {
+        this.inStores.set(segment, { partition, number, liveBytes, live, checksum, store });
+        segment.beforeDrop = this.copy;
+      }
+    }
+    this.spareBytes += sizeBytes * COPIED_SHARE;
+    return sizeBytes;
+  }
+
+  /**
+   * Moves segments into `batch` until it has `bytes` or the next one is not local. Copies go first.
+   * @throws DcacheError CHECKSUM_MISMATCH, after which the store repairs the segment.
+   */
+  moveTo(batch: ByteWriter, bytes: number): void {
+    while (batch.length < bytes) {
+      const copy = this.copies.pop();
+      if (copy === undefined) break;
+      this.spareBytes += copy.bytes.length;
+      encodeSegment(batch, copy);
+    }
+    for (const [segment, cut] of this.inStores) {
+      if (batch.length >= bytes || !segment.isRaw) return;
+      this.forget(segment);
+      if (segment.state === 'sealed' && !cut.store.isIntact(segment)) throw damagedSegment(cut);
+      encodeSegment(batch, { ...cut, bytes: segment.bytes.subarray(0, segment.length) });
+    }
+  }
+
+  /** Returns those of the next `count` segments that must be rebuilt before they can be sent. */
+  missing(count: number): readonly Pick<CutSegment, 'partition' | 'number'>[] {
+    const missing: Uncopied[] = [];
+    let seen = 0;
+    for (const [{ isRaw }, cut] of this.inStores) {
+      if (seen++ === count) break;
+      if (!isRaw) missing.push(cut);
+    }
+    return missing;
+  }
+
+  release(): void {
+    for (const segment of this.inStores.keys()) this.forget(segment);
+    this.copies.length = 0;
+  }
+
+  private readonly copy = (segment: Segment): void => {
+    const cut = this.inStores.get(segment);
+    if (cut === undefined) return;
+    this.forget(segment);
+    this.copies.push({ ...cut, bytes: segment.bytes.slice(0, segment.length) });
+    this.spareBytes -= segment.length;
+    if (this.spareBytes >= 0) return;
+    this.release();
+    this.onOverflow();
+  };
+
+  private forget(segment: Segment): void {
+    segment.beforeDrop = undefined;
+    this.inStores.delete(segment);
+  }
+}
+
+function encodeSegment(batch: ByteWriter, { partition, number, liveBytes, checksum, live, bytes }: CutSegment): void {
+  batch.varint(partition).varint(number).varint(liveBytes).int32(checksum).lengthAndBytes(live);
+  batch.varint(bytes.length).align(UNIT_BYTES).raw(bytes);
+}
+
+/**
+ * Returns the verified segments of a batch, as views of it.
+ * @param batch It must be aligned to words.
+ * @throws DcacheError CHECKSUM_MISMATCH
+ */
+export function decodeSegments(batch: Uint8Array): readonly CutSegment[] {
+  const segments: CutSegment[] = [];
+  for (const reader = new ByteReader(batch); reader.remaining > 0;) {
+    const [partition, number, liveBytes] = [reader.varint(), reader.varint(), reader.varint()];
+    const [checksum, live, length] = [reader.int32(), reader.lengthAndBytes(), reader.varint()];
+    reader.align(UNIT_BYTES);
+    const segment = { partition, number, liveBytes, checksum, live, bytes: reader.raw(length) };
+    if (hashBytes(segment.bytes, length, 0) !== checksum) throw damagedSegment(segment);
+    segments.push(segment);
+  }
+  return segments;
+}
+
+export function damagedSegment({ partition, number }: Pick<CutSegment, 'partition' | 'number'>): DcacheError {
+  return new DcacheError('CHECKSUM_MISMATCH', `segment ${number} of partition ${partition} is corrupt`);
+}

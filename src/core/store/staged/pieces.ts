@@ -1,0 +1,83 @@
+/**
+ * Encodes the pieces of a staged batch, which are stored in logs, images and snapshots from cluster version 10 on.
+ *
+ *   piece   := kind(1 byte) reservedBytes(varint) data(length, bytes) count(varint) (key version expiry)* keys
+ *   planned := number(varint) isLast(1 byte) mayUseReserve(1 byte) totalBytes(varint) growthBytes(varint) piece(length, bytes)
+ */
+import { ByteReader } from '../../../base/byte-reader.js';
+import { ByteWriter } from '../../../base/byte-writer.js';
+import { readItems, readKeys, readOneOf, writeKeys } from '../log/effects.js';
+import type { SeenKey } from '../requests.js';
+
+/**
+ * A `step` ends a step, and has its encoded effects. The pieces before it have either the first `part`s of that
+ * encoding, or the `value` of its only write, a set.
+ */
+const KINDS = ['step', 'part', 'value'] as const;
+
+export type ExpiringKey = SeenKey & { readonly expiresAtMs: number };
+
+export interface Piece {
+  readonly kind: (typeof KINDS)[number];
+  /** Its share of the growth of the data. */
+  readonly reservedBytes: number;
+  readonly data: Uint8Array;
+  /** The keys that have no TTL while the batch is staged (I54 c). */
+  readonly suspended: readonly ExpiringKey[];
+  /** The keys that stay locked while the piece exists. */
+  readonly keys: readonly Uint8Array[];
+}
+
+/** An encoded piece, with what a store needs to admit it. */
+export interface PlannedPiece {
+  readonly number: number;
+  readonly isLast: boolean;
+  readonly mayUseReserve: boolean;
+  /** The approximate size of all pieces for this store, and the growth of its data. */
+  readonly totalBytes: number;
+  readonly growthBytes: number;
+  readonly bytes: Uint8Array;
+}
+
+export function encodePiece({ kind, reservedBytes, data, suspended, keys }: Piece): Uint8Array {
+  const writer = new ByteWriter(keys.reduce((sum, { length }) => sum + length + 3, data.length + 32));
+  writer.uint8(KINDS.indexOf(kind)).varint(reservedBytes).lengthAndBytes(data).varint(suspended.length);
+  for (const { key, version, expiresAtMs } of suspended) writer.lengthAndBytes(key).varint(version).varint(expiresAtMs);
+  writeKeys(writer, keys);
+  return writer.written();
+}
+
+/**
+ * Decodes a piece into views of `bytes`.
+ * @throws MalformedBytes
+ */
+export function decodePiece(bytes: Uint8Array): Piece {
+  const reader = new ByteReader(bytes);
+  return {
+    kind: readOneOf(reader, KINDS),
+    reservedBytes: reader.varint(),
+    data: reader.lengthAndBytes(),
+    suspended: readItems(reader, () => ({
+      key: reader.lengthAndBytes(),
+      version: reader.varint(),
+      expiresAtMs: reader.varint(),
+    })),
+    keys: readKeys(reader),
+  };
+}
+
+export function writePlannedPiece(writer: ByteWriter, piece: PlannedPiece): void {
+  writer.varint(piece.number).uint8(Number(piece.isLast)).uint8(Number(piece.mayUseReserve));
+  writer.varint(piece.totalBytes).varint(piece.growthBytes).lengthAndBytes(piece.bytes);
+}
+
+export function readPlannedPiece(reader: ByteReader): PlannedPiece {
+  return {
+    number: reader.varint(),
+    isLast: reader.uint8() === 1,
+    mayUseReserve: reader.uint8() === 1,
+    totalBytes: reader.varint(),
+    growthBytes: reader.varint(),
+    bytes: reader.lengthAndBytes(),
+  };
+}

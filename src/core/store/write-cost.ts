@@ -1,0 +1,152 @@
+/**
+ * This module computes an upper bound on a write's memory cost before it is decided. In ecc mode a write is admitted
+ * only if all members have memory for it (memory/node-memory.ts). The cost covers the records, the segments that
+ * they require, the index and the log.
+ */
+import { LIMITS } from '../../base/limits.js';
+import { type HashCost, NO_COST } from './collections/hash-store.js';
+import { prepareChange } from './operations/change-hash.js';
+import { costOfRuns } from './operations/hash-runs.js';
+import { keyCommandOf } from './operations/key-commands.js';
+import { costOfPatches } from './operations/patch-cost.js';
+import { growthBytes, valueSteps, withoutLastDeletes } from './operations/transaction.js';
+import type { KeyRequest, KeyWrite } from './requests.js';
+import { HEAD_VALUE_BYTES } from './segments/fragments.js';
+import { patchOf } from './segments/patches.js';
+import { RECORD_HEAD, RECORD_VALUE, recordBytes } from './segments/record.js';
+import { segmentCharge } from './segments/segment.js';
+import type { SegmentStore } from './segments/segment-store.js';
+import { MIN_FRAGMENT_BYTES, Values } from './segments/values.js';
+
+/**
+ * The fixed cost of a write: the log entry with its objects and header, the references to superseded records, and index
+ * entries.
+ */
+const FIXED_BYTES = 1024;
+/** The maximum cost of a set beyond its key and value, if its record fits in the open segment. */
+export const SMALL_SET_BYTES = FIXED_BYTES + 32;
+/** The equivalent of FIXED_BYTES for each new or superseded fragment. */
+const FRAGMENT_BYTES = 128;
+/**
+ * The log cost of a value that is written in pieces (actors/ecc/partition/large-writes.ts). Each piece is admitted
+ * separately, and the log releases what has been applied.
+ */
+const LOGGED_PIECES_BYTES = 4 * LIMITS.valuePieceBytes;
+
+type ChangeHash = Extract<KeyRequest, { readonly type: 'change-hash' }>;
+
+export interface WriteCost {
+  /** The cost in bytes, or 0 if the write only frees memory. */
+  readonly bytes: number;
+  /** Whether the write increases the live data. */
+  readonly grows: boolean;
+  /** For a transaction, the most by which the live data grows. */
+  readonly growthBytes?: number;
+  /** For a piece of a staged batch, the memory that all pieces need. */
+  readonly totalBytes?: number;
+}
+
+const FREE: WriteCost = { bytes: 0, grows: false };
+
+/** Returns the cost of a write. It looks up the key, whose records must be local. */
+export function costOfWrite(store: SegmentStore, request: KeyWrite, nowMs: number): WriteCost {
+  if (request.type === 'transaction') return costOfTransaction(store, withoutLastDeletes(request.requests), nowMs);
+  const command = keyCommandOf(request);
+  if (command.writes === 'nothing') return FREE;
+  if (request.type === 'change-hash') return costOfChange(store, request);
+  if (patchOf(store, request) !== undefined) return costOfTransaction(store, [request], nowMs);
+  const isThere = store.lookUp(request.key, nowMs) === 'hit';
+  const oldBytes = isThere ? store.entry.valueBytes : 0;
+  if (command.writes === 'lifetime') return isThere ? costOfLifetime(store, request.key, oldBytes) : FREE;
+  const valueBytes = command.writtenBytes(request, oldBytes);
+  const isInPieces = request.type === 'set' && valueBytes > LIMITS.largeValueBytes;
+  const bytes = placed(store, request.key.length, valueBytes, isInPieces ? LOGGED_PIECES_BYTES : Infinity);
+  return { bytes, grows: !isThere || valueBytes > oldBytes };
+}
+
+/** Returns the cost of a TTL change. For a large value only the head is rewritten. */
+function costOfLifetime(store: SegmentStore, key: Uint8Array, valueBytes: number): WriteCost {
+  const isLarge = valueBytes > store.partition.table.layout.fragmentAboveBytes;
+  return { bytes: placed(store, key.length, isLarge ? store.entry.storedBytes : valueBytes), grows: false };
+}
+
+function costOfChange(store: SegmentStore, request: ChangeHash): WriteCost {
+  const { key } = request;
+  const isThere = store.lookUp(key, store.clockMs) === 'hit';
+  if (isThere && !store.entry.isHash) return FREE;
+  // A collection that has lost a bucket is replaced by a new one.
+  const prepared =
+    (isThere ? prepareChange(store, request, store.hashes.found(key)) : undefined) ??
+    prepareChange(store, request, undefined);
+  return placedBuckets(store, key.length, prepared?.plan ?? NO_COST);
+}
+
+/** Returns the cost of writing the records of a collection. */
+export function placedBuckets(store: SegmentStore, keyBytes: number, { bytes, records, grows }: HashCost): WriteCost {
+  if (records === 0) return FREE;
+  const { largestBytes, fragmentAboveBytes } = store.partition.table.layout;
+  const isOneSegment = bytes <= largestBytes;
+  const maxUnused = 2 * Math.max(fragmentAboveBytes, keyBytes);
+  const segments = isOneSegment ? 1 : Math.ceil(bytes / (largestBytes - maxUnused)) + 1;
+  const openings = segments * opening(store, isOneSegment ? bytes : largestBytes);
+  return { bytes: FIXED_BYTES + bytes + records * FRAGMENT_BYTES + openings, grows };
+}
+
+function costOfTransaction(store: SegmentStore, requests: readonly KeyRequest[], nowMs: number): WriteCost {
+  const { largestBytes } = store.partition.table.layout;
+  let [bytes, recordsBytes, grows] = [0, 0, false];
+  const bytesOf = (key: Uint8Array): number | undefined =>
+    store.lookUp(key, nowMs) === 'hit' ? store.entry.valueBytes : undefined;
+  const patches = costOfPatches(store, requests);
+  for (const { request, before, written } of valueSteps(patches.others, bytesOf)) {
+    if (written === undefined) continue;
+    if (request.type === 'change-hash') continue;
+    bytes += FIXED_BYTES;
+    recordsBytes += recordBytes(RECORD_VALUE, request.key.length, written, true);
+    grows ||= written > (before ?? -1);
+  }
+  const keyBytes = requests.reduce((max, { key }) => Math.max(max, key.length), 0);
+  const runs = costOfRuns(store, requests);
+  const hashes = placedBuckets(store, keyBytes, runs);
+  bytes += hashes.bytes;
+  grows ||= hashes.grows;
+  if (patches.records > 0) {
+    bytes += placedBuckets(store, keyBytes, { ...NO_COST, bytes: patches.bytes, records: patches.records }).bytes;
+    grows = true;
+  }
+  if (bytes === 0) return FREE;
+  const openings = Math.ceil(recordsBytes / largestBytes) * opening(store, Math.min(recordsBytes, largestBytes));
+  const others = patches.others.filter(({ type }) => type !== 'change-hash');
+  return {
+    bytes: bytes + recordsBytes + openings,
+    grows,
+    growthBytes: runs.growth + patches.growth + growthBytes(others, bytesOf),
+  };
+}
+
+/**
+ * Returns the cost of placing a value: its bytes in the log, at most `maxLogged` at a time, and the segments that must
+ * be opened.
+ */
+function placed(store: SegmentStore, keyBytes: number, valueBytes: number, maxLogged = Infinity): number {
+  const { table } = store.partition;
+  const { largestBytes, fragmentAboveBytes } = table.layout;
+  if (valueBytes <= fragmentAboveBytes) {
+    const size = recordBytes(RECORD_VALUE, keyBytes, valueBytes, true);
+    return FIXED_BYTES + size + opening(store, size);
+  }
+  const total = Values.largeBytes(keyBytes, valueBytes, largestBytes - keyBytes);
+  const head = recordBytes(RECORD_HEAD, keyBytes, HEAD_VALUE_BYTES, true);
+  // A fragment that would be shorter than this leaves the end of a segment empty.
+  const segments = Math.ceil(total / (largestBytes - Math.max(MIN_FRAGMENT_BYTES, keyBytes)));
+  const openings = segments * opening(store, Math.min(total, largestBytes)) + opening(store, head);
+  return FIXED_BYTES + Math.min(total, maxLogged) + head + (segments + 1) * FRAGMENT_BYTES + openings;
+}
+
+/** Returns the cost of the segment that a record of `sizeBytes` requires, or 0 if the record fits in the open one. */
+function opening(store: SegmentStore, sizeBytes: number): number {
+  if (store.placement.availableBytes('write') >= sizeBytes) return 0;
+  const { table } = store.partition;
+  const number = table.lowestFree(sizeBytes);
+  return number === 0 ? 0 : segmentCharge(table.layout.sizeBytes(number));
+}

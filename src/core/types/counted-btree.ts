@@ -1,0 +1,670 @@
+/**
+ * This module implements a counted B+ tree, whose nodes store the number of elements below each child (Knuth, The Art
+ * of Computer Programming 3, 6.2.3), so that elements are found, inserted and removed by rank. Lists, sorted sets and
+ * streams are built on it. A command reads and writes only the root (tree-root.ts) and a few pages (page.ts).
+ *
+ *   branch := implied(varint) page
+ *
+ * The *implied* child of a branch is the one below which the last change happened. Its count is the branch's count
+ * minus those of the other children, so the next change there need not write the branch: a push writes the root and one
+ * leaf, at any height.
+ *
+ * A large element has a leaf of its own, which is never the root, and which changes to its neighbours do not write.
+ *
+ * Pages of any size are read. The larger ones of release 0.3.0 are split when something is inserted into them.
+ */
+import { bytesEqual, EMPTY_BYTES } from '../../base/bytes.js';
+import { DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import type { Paced } from '../../base/paced.js';
+import { PackedStrings } from '../../base/packed-strings.js';
+import { PAGE_FIELD, ROOT_FIELD } from '../store/collections/bucket-tables.js';
+import type { BranchMemo, Fields } from '../store/keyspace.js';
+import { decodeBranch, encodeBranch, encodeChild, numberBytes, Page, shortestSeparator } from './page.js';
+import { RankIndex } from './rank-index.js';
+import { type RankRange, readPagesAhead } from './read-ahead.js';
+import { MAX_SEPARATOR_BYTES, type TreeForm, TreeRoot } from './tree-root.js';
+
+export interface OrderedOptions {
+  /** Whether the elements are ordered by their bytes. */
+  readonly isSorted: boolean;
+  /** The length of the prefix that distinguishes sorted elements. The default is the whole element. */
+  readonly keyBytes?: number;
+  /** The size at which a page of small items is split. */
+  readonly pageBytes?: number;
+  /** The size up to which the root holds all elements. The default is that of a page. */
+  readonly rootBytes?: number;
+  /** Whether the tree may take the form `truncated`. */
+  readonly mayTruncate?: boolean;
+}
+
+/** A page is between half and completely full, so it has about 256 bytes. */
+const PAGE_BYTES = 320;
+/** Lists and streams are written at their ends, where a page is half full on average. */
+export const SEQUENCE_PAGE_BYTES = 448;
+/** The size up to which a collection is one page. */
+export const ONE_PAGE_BYTES = 1024;
+/** A page may have this many items, and this many times its usual size, because each page costs a record. */
+const FEW_ITEMS = 4;
+/** An element above this size is large. */
+const LARGE_BYTES = 16 * 1024;
+/** The bytes that are read between two pauses, which take a few milliseconds. */
+const BYTES_PER_PIECE = 128 * 1024;
+/** With more pages in memory, a command could do much work that its script is not charged for. */
+const MAX_REUSED_PAGES = 24;
+/** The pages that are removed between two pauses. */
+const PAGES_PER_PIECE = 1_000;
+const MAX_UNSAVED_PAGES = 4_096;
+/** With write-only fields, the pages that have filled up are released whenever this many bytes have been appended. */
+const RELEASED_BYTES = 32 * 1024;
+
+/** One step of a descent: a page and the index of the wanted item in it. */
+interface Step {
+  readonly page: Page;
+  readonly number: number;
+  readonly index: number;
+}
+
+export class CountedBTree {
+  /** A list may change the push buffer in it, and then sets `isRootChanged`. */
+  readonly header: TreeRoot;
+  isRootChanged = false;
+  private readonly store: Fields;
+  private readonly keyBytes: number;
+  private readonly pageBytes: number;
+  private readonly rootBytes: number;
+  private readonly mayTruncate: boolean;
+  /** See `Fields`. An element that earlier cluster versions refuse implies it. */
+  private allowsLarge: boolean;
+  private root: Page;
+  /** All other pages that have been read or created, by number. Their counts are all accurate. */
+  private pages: Map<number, Page> | undefined;
+  /**
+   * The level of each page other than the root that must be written, or removed if it no longer exists, by number.
+   * Level 0 is a leaf.
+   */
+  private changed: Map<number, number> | undefined;
+  private appendedBytes = 0;
+
+  constructor(store: Fields, options: OrderedOptions) {
+    this.store = store;
+    this.keyBytes = options.isSorted ? (options.keyBytes ?? Infinity) : 0;
+    this.pageBytes = options.pageBytes ?? PAGE_BYTES;
+    this.rootBytes = options.rootBytes ?? this.pageBytes;
+    this.header = new TreeRoot(store.get(ROOT_FIELD));
+    this.mayTruncate = options.mayTruncate === true;
+    this.allowsLarge = store.allowsLargeElements === true;
+    this.root = this.header.page;
+  }
+
+  get count(): number {
+    return this.header.count;
+  }
+
+  get isOnePage(): boolean {
+    return this.header.height === 0;
+  }
+
+  get form(): TreeForm {
+    return this.header.form;
+  }
+
+  /** Changes the form. A tree with short separators cannot become plain again. */
+  convertTo(form: TreeForm): void {
+    if (this.form === 'deque') for (const rank of [0, this.count - 1]) this.markChanged(this.descend(rank).number, 0);
+    this.header.form = form;
+    this.isRootChanged = true;
+  }
+
+  /** See `OpenCollection`. */
+  get isReusable(): boolean {
+    return !this.isRootChanged && (this.pages?.size ?? 0) <= MAX_REUSED_PAGES;
+  }
+
+  /** Returns the element at a rank, or undefined if there is none. */
+  at(rank: number): Uint8Array | undefined {
+    if (rank < 0 || rank >= this.count) return undefined;
+    const { page, index } = this.descend(rank);
+    return page.element(index);
+  }
+
+  /** Returns the elements from rank `from` up to but excluding `to`, each without its first `skippedBytes`. */
+  *slice(from: number, to: number, skippedBytes = 0): Paced<Uint8Array[]> {
+    const found: Uint8Array[] = [];
+    if (this.store.readAhead !== undefined) yield* this.readAhead([[from, to]]);
+    for (let rank = Math.max(0, from); ;) {
+      const piece = new PackedStrings(skippedBytes);
+      const isComplete = this.collectPiece(rank, to, piece, true);
+      piece.toViews(found);
+      if (isComplete) return found;
+      rank += piece.count;
+      yield;
+    }
+  }
+
+  /** Appends a range of elements to `found`. Returns false if it has stopped early, because a pause is due. */
+  collect(from: number, to: number, found: PackedStrings): boolean {
+    if (this.store.readAhead !== undefined && this.readAhead([[from, to]]).next().done !== true) return false;
+    return this.collectPiece(from, to, found, false);
+  }
+
+  /** Announces ranges of ranks that will be read. */
+  readAhead(ranges: Iterable<RankRange>): Paced<void> {
+    return readPagesAhead(this.store, this.root, this.header.height, ranges, (parent, index, level) => {
+      const number = parent.numberAt(index);
+      const isThere = this.pages?.has(number) === true || this.store.get(PAGE_FIELD + number) !== undefined;
+      return isThere ? this.child(parent, index, level) : undefined;
+    });
+  }
+
+  private collectPiece(from: number, to: number, found: PackedStrings, keeps: boolean): boolean {
+    const end = Math.min(to, this.count);
+    const memo = this.store.branches;
+    if (memo !== undefined && !this.isOnePage) return this.collectIndexed(memo, Math.max(0, from), end, found);
+    for (let rank = Math.max(0, from); rank < end;) {
+      const path: Step[] = [];
+      let { page, index } = this.descend(rank, path, 0, keeps);
+      const above = path.at(-1);
+      for (let next = (above?.index ?? 0) + 1; ; next++) {
+        const count = Math.min(page.length - index, end - rank);
+        page.collect(index, index + count, found);
+        rank += count;
+        if (rank === end || found.bytes >= BYTES_PER_PIECE) return rank === end;
+        if (above === undefined || next === above.page.length) break;
+        page = this.child(above.page, next, 0, keeps);
+        index = 0;
+      }
+    }
+    return true;
+  }
+
+  /** Works like `collect`, for a tree that is only read. */
+  private collectIndexed(memo: BranchMemo, from: number, end: number, found: PackedStrings): boolean {
+    for (let rank = from; rank < end;) {
+      let branch = this.rankIndexOf(memo, 0, this.count);
+      let index = branch.childAt(rank);
+      let skipped = rank - branch.countBefore(index);
+      for (let level = this.header.height; level > 1; level--) {
+        branch = this.rankIndexOf(memo, branch.numberAt(index), branch.countAt(index));
+        index = branch.childAt(skipped);
+        skipped -= branch.countBefore(index);
+      }
+      do {
+        const number = branch.numberAt(index);
+        const leaf = this.decodeLeaf(this.bytesOf(number), number, branch.countAt(index));
+        const count = Math.min(leaf.length - skipped, end - rank);
+        if (count <= 0) throw pageMissing();
+        leaf.collect(skipped, skipped + count, found);
+        rank += count;
+        skipped = 0;
+        if (rank === end || found.bytes >= BYTES_PER_PIECE) return rank === end;
+      } while (++index < branch.length);
+    }
+    return true;
+  }
+
+  private rankIndexOf(memo: BranchMemo, number: number, count: number): RankIndex {
+    const known = memo.get(number);
+    if (known instanceof RankIndex) return known;
+    const index = new RankIndex(number === 0 ? this.root : decodeBranch(this.bytesOf(number), count));
+    memo.offer(number, index);
+    return index;
+  }
+
+  /**
+   * Returns the page that holds the element at rank `rank`, and the rank of its first element. The page is borrowed
+   * until the next change.
+   */
+  pageAt(rank: number): { readonly page: Page; readonly first: number } {
+    const { page, index } = this.descend(rank);
+    return { page, first: rank - index };
+  }
+
+  /** Returns the number of elements before `key`, whether or not it is present. The elements must be sorted. */
+  rankOf(key: Uint8Array): number {
+    const path: Step[] = [];
+    return rankAt(path, this.search(key, path));
+  }
+
+  /** Inserts an element by rank. With short separators, the rank determines the leaf only at the end. */
+  insert(rank: number, element: Uint8Array): void {
+    const path: Step[] = [];
+    // The element is inserted after its predecessor, so only the first page can get a new first element.
+    const { page, number, index } = this.descend(Math.max(0, rank - 1), path);
+    this.insertAt(path, { page, number, index: rank === 0 ? 0 : index + 1 }, element);
+  }
+
+  /** Works like inserting each element at the end, but fills a leaf in one step. */
+  appendAll(elements: readonly Uint8Array[]): void {
+    for (let at = 0; at < elements.length;) {
+      this.insert(this.count, elements[at++] ?? EMPTY_BYTES);
+      if (this.isOnePage) continue;
+      const path: Step[] = [];
+      const { page, number } = this.descend(this.count - 1, path);
+      const first = at;
+      for (let bytes = page.sizeBytes; at < elements.length; at++) {
+        const length = elements[at]?.length ?? 0;
+        bytes += numberBytes(length) + length;
+        if (!this.fits(page.length + at - first + 1, bytes, 0)) break;
+        this.appendedBytes += length + 1;
+      }
+      if (at === first) continue;
+      page.push(elements.slice(first, at));
+      this.addToCounts(path, at - first);
+      this.markChanged(number, 0);
+    }
+  }
+
+  /** Inserts an element in sorted order. */
+  add(element: Uint8Array): void {
+    const path: Step[] = [];
+    this.insertAt(path, this.search(element, path), element);
+  }
+
+  /** Removes an element of a sorted tree, which must be present. */
+  delete(element: Uint8Array): void {
+    const path: Step[] = [];
+    const leaf = this.search(element, path);
+    if (leaf.index === leaf.page.length) throw pageMissing();
+    this.discardAt(path, leaf, rankAt(path, leaf), 1);
+  }
+
+  removeAt(rank: number): void {
+    this.discardFromPage(rank, 1);
+  }
+
+  /** Removes and returns the element at a rank, which must exist. */
+  takeAt(rank: number): Uint8Array {
+    const path: Step[] = [];
+    const leaf = this.descend(rank, path);
+    const element = leaf.page.element(leaf.index);
+    this.discardAt(path, leaf, rank, 1);
+    return element;
+  }
+
+  /** Removes a range of elements and returns them. */
+  *remove(from: number, to: number): Paced<Uint8Array[]> {
+    const removed = yield* this.slice(from, to);
+    yield* this.discard(from, to);
+    return removed;
+  }
+
+  /** Like `remove`, but does not read pages that are removed entirely. Returns the number of elements removed. */
+  *discard(from: number, to: number): Paced<number> {
+    const count = Math.max(0, Math.min(to, this.count) - from);
+    for (let left = count, pages = 1; left > 0; pages++) {
+      left -= this.discardFromPage(from, left);
+      if (pages % PAGES_PER_PIECE === 0) yield;
+    }
+    return count;
+  }
+
+  /** Writes the changed pages to the store, the root last. */
+  save(): void {
+    if (!this.isRootChanged) return;
+    this.savePages();
+    if (!this.isOnePage) this.maybeTruncate(this.root);
+    this.isRootChanged = false;
+    if (this.count === 0) this.store.delete(ROOT_FIELD);
+    else this.store.set(ROOT_FIELD, this.header.encode(this.root));
+  }
+
+  /** Call this between two changes. It keeps the final `save` of a very large command short. */
+  private maybeSavePages(): void {
+    if (this.changed !== undefined && this.changed.size > MAX_UNSAVED_PAGES) this.savePages();
+  }
+
+  private savePages(): void {
+    this.changed?.forEach((level, number) => this.savePage(number, level));
+    this.changed = undefined;
+  }
+
+  private savePage(number: number, level: number): void {
+    const page = this.pages?.get(number);
+    if (page === undefined) return this.store.delete(PAGE_FIELD + number);
+    page.implied = Math.min(page.implied, page.length - 1);
+    page.hasPopped = false;
+    if (level > 0) this.maybeTruncate(page);
+    this.store.set(PAGE_FIELD + number, level === 0 ? page.bytes : encodeBranch(page));
+  }
+
+  /** Saves and forgets all pages but those on the paths to the two ends, which further appends and `at(0)` need. */
+  private maybeReleasePages(appendedBytes: number): void {
+    this.appendedBytes += appendedBytes + 1;
+    if (this.appendedBytes < RELEASED_BYTES || this.isOnePage) return;
+    this.appendedBytes = 0;
+    const kept: Step[] = [];
+    for (const rank of [0, this.count - 1]) kept.push(this.descend(rank, kept));
+    for (const [number, level] of this.changed ?? []) {
+      if (kept.some((step) => step.number === number)) continue;
+      this.savePage(number, level);
+      this.changed?.delete(number);
+      this.pages?.delete(number);
+    }
+  }
+
+  /** Cuts off the long separators of a branch, so that it stays small however much its elements have in common. */
+  private maybeTruncate(branch: Page): void {
+    if (branch.sizeBytes <= MAX_SEPARATOR_BYTES) return;
+    for (let index = 0; index < branch.length; index++) {
+      const separator = this.truncated(branch.firstAt(index));
+      if (separator.length < branch.firstAt(index).length) branch.setFirst(index, separator);
+    }
+  }
+
+  private truncated(separator: Uint8Array): Uint8Array {
+    if (separator.length <= MAX_SEPARATOR_BYTES || !this.mayTruncate || !this.allowsLarge) return separator;
+    this.header.form = 'truncated';
+    return separator.subarray(0, MAX_SEPARATOR_BYTES);
+  }
+
+  /** Works like `Page.childFor`, for a key that may begin with truncated separators. */
+  private childForLong(branch: Page, level: number, key: Uint8Array): number {
+    const prefix = key.subarray(0, MAX_SEPARATOR_BYTES);
+    const startOf = (index: number): Uint8Array => {
+      if (!bytesEqual(branch.firstAt(index), prefix)) return branch.firstAt(index);
+      let page = this.child(branch, index, level - 1);
+      for (let below = level - 2; below >= 0; below--) page = this.child(page, 0, below);
+      return page.element(0);
+    };
+    return branch.search(1, (index) => Buffer.compare(startOf(index), key) > 0) - 1;
+  }
+
+  private isLargeLeaf(items: number, bytes: number): boolean {
+    return items === 1 && bytes > LARGE_BYTES && this.allowsLarge;
+  }
+
+  /** @param number 0 for the root, which is written with every change. */
+  private markChanged(number: number, level: number): void {
+    if (number !== 0) (this.changed ??= new Map()).set(number, level);
+  }
+
+  /**
+   * @param level The level of the child.
+   * @param keeps Whether the page stays decoded, which a page that will be changed must.
+   */
+  private child(parent: Page, index: number, level: number, keeps = true): Page {
+    const number = parent.numberAt(index);
+    let page = this.pages?.get(number);
+    if (page !== undefined) return page;
+    const bytes = this.bytesOf(number);
+    const count = parent.countAt(index);
+    page = level === 0 ? this.decodeLeaf(bytes, number, count) : decodeBranch(bytes, count);
+    if (keeps) (this.pages ??= new Map()).set(number, page);
+    return page;
+  }
+
+  private bytesOf(number: number): Uint8Array {
+    const bytes = this.store.get(PAGE_FIELD + number);
+    if (bytes === undefined) throw pageMissing();
+    return bytes;
+  }
+
+  private decodeLeaf(bytes: Uint8Array, number: number, count: number): Page {
+    const page = new Page(bytes);
+    const popped = page.length - count;
+    if (popped === 0) return page;
+    const { firstLeaf, lastLeaf } = this.header;
+    if (popped < 0 || ((number | 0) !== firstLeaf && (number | 0) !== lastLeaf)) throw pageMissing();
+    page.splice((number | 0) === firstLeaf ? 0 : count, popped);
+    page.hasPopped = true;
+    return page;
+  }
+
+  /**
+   * Descends to the element at rank `rank`.
+   * @param path Receives the branches taken.
+   * @param unwanted The number of elements from there on that are not needed. A page that holds only those is not read,
+   *   and an empty page stands in for it.
+   */
+  private descend(rank: number, path?: Step[], unwanted = 0, keeps = true): Step {
+    let { root: page, count } = this;
+    let number = 0;
+    let at = rank;
+    for (let level = this.header.height; level > 0; level--) {
+      let index = 0;
+      if (2 * at < count)
+        for (count = page.countAt(0); index < page.length - 1 && at >= count; count = page.countAt(++index))
+          at -= count;
+      else for (index = page.length, at -= count; index > 0 && at < 0;) at += page.countAt(--index);
+      path?.push({ page, number, index });
+      number = page.numberAt(index);
+      count = page.countAt(index);
+      if (level === 1 && at === 0 && count > 0 && count <= unwanted)
+        return { page: new Page(EMPTY_BYTES), number, index: 0 };
+      page = this.child(page, index, level - 1, keeps);
+    }
+    if (page.length !== count || at < 0 || (at >= count && this.count > 0)) throw pageMissing();
+    return { page, number, index: at };
+  }
+
+  /** Descends to where a key is or belongs. */
+  private search(key: Uint8Array, path: Step[]): Step {
+    let page = this.root;
+    let number = 0;
+    for (let level = this.header.height; level > 0; level--) {
+      const isLong = key.length >= MAX_SEPARATOR_BYTES && this.form === 'truncated';
+      const index = isLong ? this.childForLong(page, level, key) : page.childFor(key);
+      path.push({ page, number, index });
+      number = page.numberAt(index);
+      page = this.child(page, index, level - 1);
+    }
+    return { page, number, index: page.rankOf(key) };
+  }
+
+  private addToCounts(path: readonly Step[], more: number): void {
+    this.header.count += more;
+    this.isRootChanged = true;
+    let level = this.header.height;
+    for (const { page, number, index } of path) {
+      page.addToCount(index, more);
+      if (page.implied !== index) this.markChanged(number, level);
+      level--;
+      page.implied = index;
+    }
+  }
+
+  private insertAt(path: Step[], leaf: Step, element: Uint8Array): void {
+    const { page, number, index } = leaf;
+    if (this.store.isWriteOnly === true) this.maybeReleasePages(element.length);
+    else this.maybeSavePages();
+    this.addToCounts(path, 1);
+    this.allowsLarge ||= element.length > LIMITS.maxTransactionBytes;
+    const isBeforeLarge = index === 0 && this.hasShortSeparators && this.isLargeLeaf(page.length, page.sizeBytes);
+    const isAtEnd = index === page.length || isBeforeLarge || (index === 0 && this.keyBytes === 0);
+    const isFull = !this.fits(page.length + 1, page.sizeBytes + 1 + element.length, 0);
+    const above = isAtEnd && isFull ? path.pop() : undefined;
+    if (above === undefined) {
+      page.splice(index, 0, element);
+      this.markChanged(number, 0);
+      return this.split(path, page, index, 0);
+    }
+    // The element starts a new leaf. The full one stays as it is, but only an end leaf may hold popped elements.
+    if (page.hasPopped) this.markChanged(number, 0);
+    const fresh = new Page(EMPTY_BYTES);
+    fresh.splice(0, 0, element);
+    const at = above.index + (index === 0 ? 0 : 1);
+    above.page.addToCount(above.index, -1);
+    this.adopt(above.page, at, fresh, 0, isBeforeLarge ? undefined : page);
+    if (isBeforeLarge) {
+      above.page.setFirst(at, above.page.firstAt(at + 1));
+      above.page.setFirst(at + 1, this.truncated(shortestSeparator(element, page.element(0))));
+    }
+    above.page.implied = at;
+    this.markChanged(above.number, 1);
+    this.split(path, above.page, at, 1);
+  }
+
+  /** Returns whether a page other than the root may have this many items and bytes. */
+  private fits(items: number, bytes: number, level: number): boolean {
+    return bytes <= this.pageBytes * (items <= FEW_ITEMS ? FEW_ITEMS : 1) || items <= (level > 0 ? 3 : 1);
+  }
+
+  /** Every change writes the root, so it is kept small where the branches below it are rarely written. */
+  private fitsRoot(items: number, bytes: number, level: number): boolean {
+    if (level === 0) return bytes <= this.rootBytes || (items <= 1 && !this.isLargeLeaf(items, bytes));
+    return bytes <= (this.keyBytes === Infinity ? this.pageBytes : this.pageBytes / 4) || items <= 3;
+  }
+
+  /**
+   * Splits a page if it has grown too large, and propagates the split upwards.
+   * @param at The index of the insertion.
+   */
+  private split(path: Step[], page: Page, at: number, level: number): void {
+    let above = path.pop();
+    const { length, sizeBytes } = page;
+    if (above === undefined ? this.fitsRoot(length, sizeBytes, level) : this.fits(length, sizeBytes, level)) return;
+    // Insertions at an end fill their pages.
+    const isEven = (above === undefined && level > 0) || (at > 0 && at < length - 1);
+    if (above === undefined) {
+      this.root = new Page(EMPTY_BYTES);
+      this.adopt(this.root, 0, page, level, undefined);
+      this.header.height++;
+      above = { page: this.root, number: 0, index: 0 };
+    }
+    const isOversized = sizeBytes > 2 * this.pageBytes && length > FEW_ITEMS + 1;
+    const halves =
+      isOversized || length === 1
+        ? [page]
+        : [page, page.cut(isEven ? Math.min(page.middle, length - 1) : Math.max(1, at))];
+    const pieces = halves.flatMap((half) => this.cutToFit(half, level));
+    const { page: parent, number, index } = above;
+    for (const [i, piece] of pieces.entries()) {
+      if (i === 0) continue;
+      this.adopt(parent, index + i, piece, level, pieces[i - 1]);
+      parent.addToCount(index, -parent.countAt(index + i));
+    }
+    this.markChanged(number, level + 1);
+    this.split(path, parent, at === 0 && index === 0 ? 0 : index + pieces.length - 1, level + 1);
+  }
+
+  /** Cuts a page into full ones, of which it is the first. */
+  private cutToFit(page: Page, level: number): Page[] {
+    let items = 1;
+    while (items < page.length && this.fits(items + 1, page.bytesBefore(items + 1), level)) items++;
+    return items === page.length ? [page] : [page, ...this.cutToFit(page.cut(items), level)];
+  }
+
+  /** @param previous The page before it in a sorted tree. */
+  private adopt(parent: Page, index: number, page: Page, level: number, previous: Page | undefined): void {
+    const number = this.header.nextNumber++;
+    (this.pages ??= new Map()).set(number, page);
+    this.markChanged(number, level);
+    let separator = this.firstOf(page, level);
+    if (level === 0 && this.hasShortSeparators)
+      separator = previous ? shortestSeparator(previous.element(previous.length - 1), separator) : EMPTY_BYTES;
+    parent.splice(
+      index,
+      0,
+      encodeChild(level === 0 ? page.length : page.countBefore(page.length), number, this.truncated(separator)),
+    );
+  }
+
+  private get hasShortSeparators(): boolean {
+    return this.form === 'separated' || this.form === 'truncated' || this.form === 'compact';
+  }
+
+  /** Removes up to `max` elements from rank `from` on, as far as they are on one page, and returns their number. */
+  private discardFromPage(from: number, max: number): number {
+    const path: Step[] = [];
+    return this.discardAt(path, this.descend(from, path, max), from, max);
+  }
+
+  private discardAt(path: readonly Step[], { page, number, index }: Step, from: number, max: number): number {
+    this.maybeSavePages();
+    const above = path.at(-1);
+    const gone = Math.min(max, (above?.page.countAt(above.index) ?? this.count) - index);
+    const isAtEnd = from === 0 || from + gone === this.count;
+    // The memory of large elements is freed at once.
+    const isLazy = isAtEnd && this.form === 'deque' && page.sizeBytes <= FEW_ITEMS * this.pageBytes;
+    if (page.length > 0) page.splice(index, gone);
+    this.addToCounts(path, -gone);
+    if (isLazy && page.length > 0) this.notePopped(page, number, from === 0);
+    else this.markChanged(number, 0);
+    // A small page at an end is not merged, because the next pops will empty it.
+    if (above !== undefined && (page.length === 0 || !isAtEnd))
+      this.rebalance(path, page, from > 0 && index === 0 && this.keyBytes > 0 && !this.hasShortSeparators);
+    return gone;
+  }
+
+  private notePopped(page: Page, number: number, isFirst: boolean): void {
+    const { header } = this;
+    page.hasPopped = true;
+    if (isFirst) header.firstLeaf = number | 0;
+    else {
+      header.lastLeaf = number | 0;
+      if (header.firstLeaf === header.lastLeaf) header.firstLeaf = ~header.lastLeaf;
+    }
+  }
+
+  /**
+   * Rebalances upwards from a page that has lost elements. Empty pages are removed, and small ones are merged.
+   * @param hasNewFirst Whether the page has lost its first element, which its parent may use as a separator.
+   */
+  private rebalance(path: readonly Step[], shrunk: Page, hasNewFirst: boolean): void {
+    const { header } = this;
+    let page = shrunk;
+    for (const [level, step] of path.toReversed().entries()) {
+      const { page: parent, number, index } = step;
+      const { length } = parent;
+      if (page.length === 0) this.drop(step, index, level);
+      else {
+        if (hasNewFirst && !bytesEqual(this.firstOf(page, level), parent.firstAt(index))) {
+          parent.setFirst(index, this.firstOf(page, level));
+          this.markChanged(number, level + 1);
+        }
+        if (page.sizeBytes < this.pageBytes / 3 && length > 1) this.join(step, level);
+      }
+      if (parent.length === length && !hasNewFirst) break;
+      page = parent;
+    }
+    if (this.count === 0) header.height = 0;
+    while (header.height > 0 && this.root.length === 1) {
+      const only = this.child(this.root, 0, header.height - 1);
+      if (header.height === 1 && this.isLargeLeaf(only.length, only.sizeBytes)) break;
+      header.height--;
+      this.drop({ page: this.root, number: 0, index: 0 }, 0, header.height);
+      this.root = only;
+    }
+    if (header.height === 0 && header.form === 'deque') header.form = 'plain';
+  }
+
+  /** @param level The level of the two pages. */
+  private join(step: Step, level: number): void {
+    const { page: parent } = step;
+    const left = Math.max(0, step.index - 1);
+    const [page, next] = [this.child(parent, left, level), this.child(parent, left + 1, level)];
+    const bytes = page.sizeBytes + next.sizeBytes;
+    const becomesRoot = parent === this.root && parent.length === 2 && level > 0;
+    if (bytes > this.pageBytes || (becomesRoot && !this.fitsRoot(page.length + next.length, 2 * bytes, level))) return;
+    // The separator of a first child is not maintained.
+    if (level > 0) next.setFirst(0, parent.firstAt(left + 1));
+    page.append(next);
+    parent.addToCount(left, parent.countAt(left + 1));
+    this.markChanged(parent.numberAt(left), level);
+    this.drop(step, left + 1, level);
+  }
+
+  /** @param level The level of the child being removed. */
+  private drop({ page: parent, number }: Step, index: number, level: number): void {
+    this.pages?.delete(parent.numberAt(index));
+    this.markChanged(parent.numberAt(index), level);
+    this.markChanged(number, level + 1);
+    parent.splice(index, 1);
+  }
+
+  private firstOf(page: Page, level: number): Uint8Array {
+    return level === 0 ? page.element(0).subarray(0, this.keyBytes) : page.firstAt(0);
+  }
+}
+
+function rankAt(path: readonly Step[], leaf: Step): number {
+  let rank = leaf.index;
+  for (const { page, index } of path) rank += page.countBefore(index);
+  return rank;
+}
+
+/** Returns the error for a missing page. Without it, a search for the page's elements would never terminate. */
+function pageMissing(): DcacheError {
+  return new DcacheError('INTERNAL', 'a page of the collection is missing');
+}

@@ -1,0 +1,272 @@
+/**
+ * Stores a sorted set as its members ordered by score, and by their bytes for equal scores, plus one field with the
+ * score of each member. A small set is *compact*: it has no such fields, and its one page is searched instead. As in
+ * Redis, a set that has outgrown that form does not return to it, because a scan may be in progress.
+ *
+ *   element := score(8 bytes) member          in the B-tree (counted-btree.ts)
+ *   'm' member := score(8 bytes)              fields
+ *
+ * Encoded scores compare bytewise as the numbers do, because a double without its sign compares like an integer.
+ */
+import { bytesEqual, ByteSlab, fromLatin1, toLatin1 } from '../../base/bytes.js';
+import { announced, finished, forEachPaced, ITEMS_PER_PIECE, mapPaced, type Paced } from '../../base/paced.js';
+import { PackedStrings } from '../../base/packed-strings.js';
+import type { Field } from '../store/collections/fields.js';
+import type { CollectionFields, Keyspace, OpenCollection } from '../store/keyspace.js';
+import { CountedBTree, ONE_PAGE_BYTES } from './counted-btree.js';
+import type { Page } from './page.js';
+import type { RankRange } from './read-ahead.js';
+import { ROOT_NAME, TreeRoot } from './tree-root.js';
+
+export interface ScoredMember {
+  readonly member: Uint8Array;
+  readonly score: number;
+}
+
+const SCORE_BYTES = 8;
+const MEMBER = 'm';
+const BYTES = new Uint8Array(SCORE_BYTES);
+const BITS = new DataView(BYTES.buffer);
+const SLAB = new ByteSlab();
+
+/** Encodes a score. Negative zero is encoded as zero. */
+export function scoreBytes(score: number): Uint8Array<ArrayBuffer> {
+  encodeScore(score);
+  const bytes = SLAB.take(SCORE_BYTES);
+  bytes.set(BYTES);
+  return bytes;
+}
+
+function encodeScore(score: number): void {
+  BITS.setFloat64(0, score === 0 ? 0 : score);
+  flipBits(BITS.getInt32(0) < 0);
+}
+
+/** @param bytes Bytes that begin with an encoded score. */
+export function scoreIn(bytes: Uint8Array): number {
+  for (let i = 0; i < SCORE_BYTES; i++) BYTES[i] = bytes[i] ?? 0;
+  flipBits(BITS.getInt32(0) >= 0);
+  return BITS.getFloat64(0);
+}
+
+/** Flips all bits of a negative number, and otherwise only the sign bit. */
+function flipBits(isNegative: boolean): void {
+  BITS.setInt32(0, BITS.getInt32(0) ^ (isNegative ? -1 : 1 << 31));
+  if (isNegative) BITS.setInt32(4, ~BITS.getInt32(4));
+}
+
+function elementOf({ member, score }: ScoredMember): Uint8Array {
+  const element = new Uint8Array(SCORE_BYTES + member.length);
+  encodeScore(score);
+  element.set(BYTES);
+  element.set(member, SCORE_BYTES);
+  return element;
+}
+
+const scoredIn = (element: Uint8Array): ScoredMember => ({
+  member: element.subarray(SCORE_BYTES),
+  score: scoreIn(element),
+});
+
+/**
+ * Returns the scores of members, with undefined for a missing one, without opening the set.
+ * @param read Returns the values of fields. It is called once.
+ */
+export function readScores(
+  members: readonly Uint8Array[],
+  read: (names: readonly Uint8Array[]) => readonly (Uint8Array | null)[],
+): (number | undefined)[] {
+  const values = read([...members.map((member) => fromLatin1(MEMBER + toLatin1(member))), ROOT_NAME]);
+  const page = compactPageIn(values[members.length]);
+  return members.map((member, i) => {
+    const value = values[i];
+    return value ? scoreIn(value) : page && scoreOnPage(page, member);
+  });
+}
+
+export function isMemberField(name: Uint8Array): boolean {
+  return name[0] === MEMBER.charCodeAt(0);
+}
+
+/** Returns views of the members that a field stands for. Each member of a set belongs to exactly one field. */
+export function membersIn({ name, value }: Field): readonly ScoredMember[] {
+  if (isMemberField(name)) return [{ member: name.subarray(1), score: scoreIn(value) }];
+  const page = bytesEqual(name, ROOT_NAME) ? compactPageIn(value) : undefined;
+  return page === undefined ? [] : Array.from({ length: page.length }, (_, i) => scoredIn(page.element(i)));
+}
+
+function compactPageIn(root: Uint8Array | null | undefined): Page | undefined {
+  const { form, page } = new TreeRoot(root);
+  return form === 'compact' ? page : undefined;
+}
+
+function scoreOnPage(page: Page, member: Uint8Array): number | undefined {
+  const index = page.indexOfSuffix(member, SCORE_BYTES);
+  return index < 0 ? undefined : scoreIn(page.element(index));
+}
+
+const SORTED = { isSorted: true, mayTruncate: true, rootBytes: ONE_PAGE_BYTES };
+const decode = (fields: CollectionFields): SortedSet => new SortedSet(fields);
+
+/** Compares members by score, then by their bytes. */
+export function inOrder(a: ScoredMember, b: ScoredMember): number {
+  return a.score === b.score ? Buffer.compare(a.member, b.member) : a.score - b.score;
+}
+
+export class SortedSet implements OpenCollection {
+  readonly key: Uint8Array;
+  private readonly fields: CollectionFields;
+  private readonly tree: CountedBTree;
+
+  constructor(fields: CollectionFields) {
+    this.key = fields.key;
+    this.fields = fields;
+    this.tree = new CountedBTree(fields, SORTED);
+  }
+
+  static open(keyspace: Keyspace, key: Uint8Array): SortedSet {
+    return keyspace.open(key, 'zset', decode);
+  }
+
+  get isReusable(): boolean {
+    return this.tree.isReusable;
+  }
+
+  get count(): number {
+    return this.tree.count;
+  }
+
+  /** Returns undefined for a missing member. */
+  scoreOf(member: Uint8Array): number | undefined {
+    if (this.tree.isOnePage) return scoreOnPage(this.tree.pageAt(0).page, member);
+    const bytes = this.fields.get(MEMBER + toLatin1(member));
+    return bytes && scoreIn(bytes);
+  }
+
+  /** Announces members whose scores will be read, so that one round trip fetches them all. */
+  readAhead(members: () => readonly Uint8Array[]): void {
+    if (!this.tree.isOnePage) this.fields.readAhead?.(members().map((member) => MEMBER + toLatin1(member)));
+  }
+
+  /** Works like `readAhead`, for members by rank. */
+  readRanksAhead(ranges: Iterable<RankRange>): Paced<void> {
+    return this.tree.readAhead(ranges);
+  }
+
+  at(rank: number): ScoredMember | undefined {
+    const element = this.tree.at(rank);
+    return element && scoredIn(element);
+  }
+
+  *slice(from: number, to: number): Paced<ScoredMember[]> {
+    return yield* mapPaced(yield* announced(Math.min(to, this.count) - from, this.tree.slice(from, to)), scoredIn);
+  }
+
+  /** Works like `slice`, without the scores. */
+  members(from: number, to: number): Paced<Uint8Array[]> {
+    return announced(Math.min(to, this.count) - from, this.tree.slice(from, to, SCORE_BYTES));
+  }
+
+  /** Works like `members` for a range that needs no pause, and otherwise returns undefined. */
+  tryPacked(from: number, to: number): PackedStrings | undefined {
+    const found = new PackedStrings(SCORE_BYTES);
+    return to - from <= ITEMS_PER_PIECE && this.tree.collect(from, to, found) ? found : undefined;
+  }
+
+  rankOf(scored: ScoredMember): number {
+    return this.tree.rankOf(elementOf(scored));
+  }
+
+  /** Returns the number of members with a lower score or, with `andThis`, a lower or equal score. */
+  rankOfScore(score: number, andThis: boolean): number {
+    const bytes = scoreBytes(score);
+    // All members with this score sort before the next higher encoding.
+    for (let at = SCORE_BYTES - 1, carries = andThis; carries; at--) {
+      bytes[at] = (bytes[at] ?? 0) + 1;
+      carries = bytes[at] === 0;
+    }
+    return this.tree.rankOf(bytes);
+  }
+
+  /** @param old The member's current score. */
+  put(scored: ScoredMember, old: number | undefined): void {
+    const { tree } = this;
+    this.maybeConvert();
+    if (old !== undefined) tree.delete(elementOf({ member: scored.member, score: old }));
+    const wasCompact = tree.form === 'compact';
+    tree.add(elementOf(scored));
+    if (!wasCompact) this.index(scored);
+    else if (!tree.isOnePage) {
+      if (tree.form === 'compact') tree.convertTo('separated');
+      for (const each of finished(this.slice(0, this.count))) this.index(each);
+    }
+  }
+
+  private index({ member, score }: ScoredMember): void {
+    this.fields.set(MEMBER + toLatin1(member), scoreBytes(score));
+  }
+
+  private unindex(member: Uint8Array): void {
+    if (this.tree.form !== 'compact') this.fields.delete(MEMBER + toLatin1(member));
+  }
+
+  /** Gives a new set, or one of an earlier cluster version, its current form. */
+  private maybeConvert(): void {
+    const { tree } = this;
+    if (tree.form !== 'plain' || !this.fields.allowsCompactTrees) return;
+    if (!tree.isOnePage) return tree.convertTo('separated');
+    if (this.count > 0) for (const member of finished(this.members(0, this.count))) this.unindex(member);
+    tree.convertTo('compact');
+  }
+
+  /**
+   * Fills a newly created set.
+   * @param members The members in sorted order.
+   */
+  *fill(members: readonly ScoredMember[]): Paced<void> {
+    let at = 0;
+    // The form of the set is settled once it has outgrown one page.
+    for (let next = members[0]; next !== undefined && this.tree.isOnePage; next = members[++at])
+      this.put(next, undefined);
+    for (; at < members.length; at += ITEMS_PER_PIECE) {
+      this.appendAll(members.slice(at, at + ITEMS_PER_PIECE).map(elementOf));
+      if (at + ITEMS_PER_PIECE <= members.length) yield;
+    }
+  }
+
+  /**
+   * Works like `fill`, for a set that replaces one which was not compact. It is not compact either, because a scan may
+   * be in progress.
+   */
+  *refill(members: readonly ScoredMember[]): Paced<void> {
+    if (this.fields.allowsCompactTrees) this.tree.convertTo('separated');
+    yield* this.fill(members);
+  }
+
+  /**
+   * Adds members that sort after all others to a set that is not compact.
+   * @param elements In ascending order. Each is an encoded score, followed by its member.
+   */
+  appendAll(elements: readonly Uint8Array[]): void {
+    this.tree.appendAll(elements);
+    for (const element of elements)
+      this.fields.set(MEMBER + toLatin1(element.subarray(SCORE_BYTES)), element.subarray(0, SCORE_BYTES));
+  }
+
+  removeOne(scored: ScoredMember): void {
+    this.tree.delete(elementOf(scored));
+    this.unindex(scored.member);
+  }
+
+  /** Removes and returns the members from rank `from` up to but excluding `to`. */
+  *remove(from: number, to: number): Paced<ScoredMember[]> {
+    const removed = yield* mapPaced(yield* this.tree.remove(from, to), scoredIn);
+    yield* forEachPaced(removed, ({ member }) => this.unindex(member));
+    return removed;
+  }
+
+  save(): void {
+    this.tree.save();
+    this.fields.save();
+  }
+}

@@ -1,0 +1,168 @@
+/** Provides the common options and connection setup of all grpc-js channels and servers. */
+import {
+  connectivityState,
+  credentials,
+  Client,
+  Server,
+  Metadata,
+  type ChannelCredentials,
+  type ChannelOptions,
+} from '@grpc/grpc-js';
+import { parseAddress } from '../../base/address.js';
+import { DcacheError, reasonOf, UnsafeAddress } from '../../base/errors.js';
+import { clearTimeout, nowMs, setTimeout } from '../../platform/system/real-timers.js';
+import { PLAIN, type Dialer } from '../security/dialer.js';
+import { targetOf } from './address-resolver.js';
+import { WINDOW_BYTES, widenStreamWindows } from './session/session-server.js';
+
+/** The keepalive times in ms. A node that is silent for the keepalive time plus the timeout is considered dead. */
+const KEEPALIVE_MS = 2_000;
+const KEEPALIVE_TIMEOUT_MS = 2_000;
+/**
+ * The keepalive timeout for clients. Their own work may block their event loop for seconds (as writing 64 MiB in one go
+ * on a busy machine does), and disconnecting them then would leave write outcomes unknown. A client that dies closes
+ * its connection, so this timeout only detects lost machines.
+ */
+const CLIENT_KEEPALIVE_TIMEOUT_MS = 20_000;
+
+/** A timer that fires later than this indicates a blocked event loop. */
+const BUSY_MS = 50;
+
+export function channelOptions(maxMessageBytes: number): ChannelOptions {
+  return {
+    'grpc.max_receive_message_length': maxMessageBytes,
+    'grpc.max_send_message_length': maxMessageBytes,
+    'grpc.keepalive_time_ms': KEEPALIVE_MS,
+    'grpc.keepalive_timeout_ms': KEEPALIVE_TIMEOUT_MS,
+    'grpc.keepalive_permit_without_calls': 1,
+    'grpc.initial_reconnect_backoff_ms': 100,
+    'grpc.max_reconnect_backoff_ms': 1_000,
+    'grpc-node.flow_control_window': WINDOW_BYTES,
+    'grpc.enable_retries': 0,
+    // Calls would otherwise buffer all they send until they are answered, and report it as written.
+    'grpc.per_rpc_retry_buffer_size': 0,
+    'grpc.enable_http_proxy': 0,
+    'grpc.enable_channelz': 0,
+    'grpc.service_config_disable_resolution': 1,
+    'grpc.use_local_subchannel_pool': 1,
+  };
+}
+
+export function openChannel(address: string, maxMessageBytes: number, dialer: Dialer = PLAIN): Client {
+  const obstacle = { reason: '' };
+  const client = new Client(
+    targetOf(address),
+    credentialsOf(dialer, address, obstacle),
+    channelOptions(maxMessageBytes),
+  );
+  obstacles.set(client, obstacle);
+  return client;
+}
+
+const WANTS_TLS =
+  'it closes connections without a response, as a port that requires TLS does: specify the CA of the nodes ' +
+  'with --tls-ca FILE or the option `tls`';
+
+/** The most recent reason why each channel of this process failed to connect. */
+const obstacles = new WeakMap<Client, { reason: string }>();
+
+/**
+ * Creates credentials with which grpc-js opens the connection and `dialer` secures it. The dialer knows which
+ * certificate to present, and which nodes do not speak TLS yet.
+ */
+function credentialsOf(dialer: Dialer, address: string, obstacle: { reason: string }): ChannelCredentials {
+  const own = credentials.createInsecure();
+  const { host = '', port = 0 } = parseAddress(address) ?? {};
+  const { callHeaders = {} } = dialer;
+  const ofCalls = credentials.createFromMetadataGenerator((_, done) =>
+    done(null, Metadata.fromHttp2Headers(callHeaders)),
+  );
+  const connector: ReturnType<ChannelCredentials['_createSecureConnector']> = {
+    connect: async (socket) => {
+      socket.once('close', () => {
+        if (socket.bytesRead === 0) obstacle.reason = WANTS_TLS;
+      });
+      const safe = await dialer.secure(socket, host, port, ['h2']).catch((error: unknown) => {
+        obstacle.reason = `the TLS handshake failed: ${reasonOf(error)}`;
+        throw error;
+      });
+      if (safe !== socket) {
+        const onEnded = (): void => {
+          if (safe.bytesRead === 0) obstacle.reason = whyRefused(dialer);
+        };
+        // An error is emitted before the connection closes.
+        safe.once('error', onEnded).once('close', onEnded);
+      }
+      return { socket: safe, secure: safe !== socket };
+    },
+    waitForReady: () => Promise.resolve(),
+    getCallCredentials: () => (dialer.callHeaders === undefined ? credentials.createEmpty() : ofCalls),
+    destroy: () => undefined,
+  };
+  return Object.assign(own, { _createSecureConnector: () => connector, _equals: (other: object) => other === own });
+}
+
+/** Explains a connection that was secured and then closed without any data. */
+function whyRefused({ flaw }: Dialer): string {
+  if (flaw === undefined) return 'it rejects this client; its log has the reason';
+  return `it rejects the client certificate, which ${flaw}`;
+}
+
+/** @param side Whether clients or nodes connect to the server, which determines the keepalive timeout. */
+export function createGrpcServer(maxMessageBytes: number, side: 'clients' | 'nodes'): Server {
+  const options = channelOptions(maxMessageBytes);
+  if (side === 'clients') options['grpc.keepalive_timeout_ms'] = CLIENT_KEEPALIVE_TIMEOUT_MS;
+  const server = new Server(options);
+  widenStreamWindows(server);
+  return server;
+}
+
+/**
+ * A connection attempt that was neither refused nor answered. A busy node and a vanished machine both look like this.
+ */
+export class SilentAddress extends DcacheError {
+  constructor(address: string, timeoutMs: number) {
+    super('UNREACHABLE', `no node responded at ${address} within ${timeoutMs} ms`);
+  }
+}
+
+/** Returns why a channel has no connection, if more is known than that the peer does not respond. */
+export function whyUnsafe(client: Client, address: string): UnsafeAddress | undefined {
+  const reason = obstacles.get(client)?.reason ?? '';
+  return reason === '' ? undefined : new UnsafeAddress(address, reason);
+}
+
+/**
+ * Resolves when the channel is connected. Rejects with UNREACHABLE as soon as a connection attempt fails, and with
+ * SilentAddress if none completes within `timeoutMs`. Time during which the event loop was blocked does not count.
+ */
+export function waitUntilReady(client: Client, address: string, timeoutMs: number): Promise<void> {
+  const channel = client.getChannel();
+  return new Promise((resolve, reject) => {
+    let timer: NodeJS.Timeout | undefined;
+    const end = (error?: DcacheError): void => {
+      clearTimeout(timer);
+      timer = undefined;
+      if (error === undefined) resolve();
+      else reject(error);
+    };
+    const wait = (ms: number): void => {
+      const dueMs = nowMs() + ms;
+      timer = setTimeout(() => {
+        const lateMs = nowMs() - dueMs;
+        if (lateMs > BUSY_MS) wait(Math.min(lateMs, timeoutMs));
+        else end(new SilentAddress(address, timeoutMs));
+      }, ms);
+    };
+    const check = (): void => {
+      if (timer === undefined) return;
+      const state = channel.getConnectivityState(true);
+      if (state === connectivityState.READY) end();
+      else if (state === connectivityState.TRANSIENT_FAILURE || state === connectivityState.SHUTDOWN)
+        end(whyUnsafe(client, address) ?? new DcacheError('UNREACHABLE', `no node is reachable at ${address}`));
+      else channel.watchConnectivityState(state, Infinity, check);
+    };
+    wait(timeoutMs);
+    check();
+  });
+}

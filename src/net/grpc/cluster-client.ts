@@ -1,0 +1,253 @@
+/** Implements the client side of the Cluster service. Each call opens and closes its own connection. */
+import { fromLatin1 } from '../../base/bytes.js';
+import type { RegistryChange } from '../../core/cluster/membership/registry.js';
+import type { Client, MethodDefinition } from '@grpc/grpc-js';
+import { DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import type { GroupLossReport } from '../../core/cluster/loss/loss-report.js';
+import type { MapReport } from '../../core/cluster/map/map-report.js';
+import type { AcceptedLoss } from '../../core/cluster/map/observations.js';
+import type { ScriptKind } from '../../core/store/scripts.js';
+import type { UserReport, UserSetting } from '../../service/cluster-admin.js';
+import type { SettingChanges } from '../../service/live-settings.js';
+import type { NodeActivity } from '../../service/reports/activity/node-activity.js';
+import type { ClusterReport, NodeReport } from '../../service/reports/cluster-report.js';
+import type { Dialer } from '../security/dialer.js';
+import { openChannel, waitUntilReady, whyUnsafe } from './channel.js';
+import { ClusterDefinition } from './generated/dcache/v1/cluster.js';
+import { serviceDefinition } from './service-definition.js';
+import { callUnary } from './unary.js';
+import { readUserReport, writeUserSetting } from './user-messages.js';
+
+const METHODS = serviceDefinition(ClusterDefinition);
+/**
+ * The connect timeout. It allows a busy node more than one round trip, without waiting long for one that is off or
+ * paused.
+ */
+const CONNECT_TIMEOUT_MS = 2_000;
+
+/**
+ * Fetches the cluster report. All functions here reject with a DcacheError and take the host:port of a client port.
+ * Without a dialer, connections are plaintext.
+ */
+export function fetchClusterReport(address: string, timeoutMs: number, dialer?: Dialer): Promise<ClusterReport> {
+  return withChannel(address, dialer, (client) => callUnary(client, METHODS.status, {}, { peer: address, timeoutMs }));
+}
+
+export function fetchNodeReport(address: string, timeoutMs: number, dialer?: Dialer): Promise<NodeReport> {
+  return withChannel(address, dialer, (client) =>
+    callUnary(client, METHODS.nodeStatus, {}, { peer: address, timeoutMs }),
+  );
+}
+
+/** @param withinMs Returns only samples from the last this many ms, or all if 0. */
+export async function fetchActivity(
+  address: string,
+  withinMs: number,
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<readonly NodeActivity[]> {
+  const { nodes } = await withChannel(address, dialer, (client) =>
+    callUnary(client, METHODS.activity, { withinMs }, { peer: address, timeoutMs }),
+  );
+  return nodes;
+}
+
+/** Works like `fetchActivity`, for that node only. */
+export function fetchNodeActivity(
+  address: string,
+  withinMs: number,
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<NodeActivity> {
+  return withChannel(address, dialer, (client) =>
+    callUnary(client, METHODS.nodeActivity, { withinMs }, { peer: address, timeoutMs }),
+  );
+}
+
+export function fetchMap(address: string, timeoutMs: number, dialer?: Dialer): Promise<MapReport> {
+  return withChannel(address, dialer, (client) => callUnary(client, METHODS.map, {}, { peer: address, timeoutMs }));
+}
+
+export async function addNode(address: string, nodeId: string, timeoutMs: number, dialer?: Dialer): Promise<void> {
+  await change(address, METHODS.addNode, { nodeId }, timeoutMs, dialer);
+}
+
+export async function removeNode(address: string, nodeId: string, timeoutMs: number, dialer?: Dialer): Promise<void> {
+  await change(address, METHODS.removeNode, { nodeId }, timeoutMs, dialer);
+}
+
+export async function restartNode(address: string, nodeId: string, timeoutMs: number, dialer?: Dialer): Promise<void> {
+  await change(address, METHODS.restartNode, { nodeId }, timeoutMs, dialer);
+}
+
+/**
+ * Resolves with the nodes that did not accept the stop request.
+ * @param clusterId Empty, except when a node relays the request to the others.
+ */
+export async function stopCluster(
+  address: string,
+  clusterId: string,
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<readonly string[]> {
+  return (await change(address, METHODS.stopCluster, { clusterId }, timeoutMs, dialer)).unreached;
+}
+
+export async function setPersist(address: string, persist: string, timeoutMs: number, dialer?: Dialer): Promise<void> {
+  await change(address, METHODS.setPersist, { persist }, timeoutMs, dialer);
+}
+
+export async function changeSettings(
+  address: string,
+  changes: SettingChanges,
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<void> {
+  await change(address, METHODS.changeSettings, { changes }, timeoutMs, dialer);
+}
+
+export async function changeRegistry(
+  address: string,
+  { entries, ...rest }: RegistryChange,
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<boolean> {
+  const request = {
+    ...rest,
+    entries: entries.map(([name, value]) => ({ name: fromLatin1(name), value: fromLatin1(value) })),
+  };
+  return (await change(address, METHODS.changeRegistry, request, timeoutMs, dialer)).applied;
+}
+
+export async function awaitRegistry(
+  address: string,
+  revision: number,
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<void> {
+  await change(address, METHODS.awaitRegistry, { revision }, timeoutMs, dialer);
+}
+
+export async function fetchLosses(
+  address: string,
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<readonly GroupLossReport[]> {
+  const request = { dryRun: true, losses: [] };
+  const { losses } = await withConnection(address, timeoutMs, dialer, (client) =>
+    callUnary(client, METHODS.acceptLoss, request, { peer: address, timeoutMs }),
+  );
+  return losses;
+}
+
+export async function acceptLosses(
+  address: string,
+  losses: readonly AcceptedLoss[],
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<void> {
+  const request = {
+    dryRun: false,
+    losses: losses.map(({ group, epoch, rollBackTo = [] }) => ({ group, epoch, rollBackTo: [...rollBackTo] })),
+  };
+  await change(address, METHODS.acceptLoss, request, timeoutMs, dialer);
+}
+
+export async function acknowledgeLosses(address: string, timeoutMs: number, dialer?: Dialer): Promise<void> {
+  await change(address, METHODS.acknowledgeLoss, {}, timeoutMs, dialer);
+}
+
+export async function setUser(
+  address: string,
+  setting: UserSetting,
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<void> {
+  await change(address, METHODS.setUser, writeUserSetting(setting), timeoutMs, dialer);
+}
+
+export async function removeUser(address: string, name: string, timeoutMs: number, dialer?: Dialer): Promise<void> {
+  await change(address, METHODS.removeUser, { name }, timeoutMs, dialer);
+}
+
+export async function listUsers(address: string, timeoutMs: number, dialer?: Dialer): Promise<readonly UserReport[]> {
+  const { users } = await withConnection(address, timeoutMs, dialer, (client) =>
+    callUnary(client, METHODS.listUsers, {}, { peer: address, timeoutMs }),
+  );
+  return users.map(readUserReport);
+}
+
+/** Fetches a script by its digest. Resolves with undefined if that node does not have it. */
+export async function findScript(
+  address: string,
+  digest: string,
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<Uint8Array | undefined> {
+  const { text } = await withConnection(address, timeoutMs, dialer, (client) =>
+    callUnary(client, METHODS.findScript, { digest }, { peer: address, timeoutMs }),
+  );
+  return text;
+}
+
+/** Stops the scripts that run on a node, and resolves with whether there were any. */
+export async function killScripts(
+  address: string,
+  kind: ScriptKind,
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<boolean> {
+  const { killed } = await withConnection(address, timeoutMs, dialer, (client) =>
+    callUnary(client, METHODS.killScripts, { functions: kind === 'function' }, { peer: address, timeoutMs }),
+  );
+  return killed;
+}
+
+/**
+ * Makes a call that changes state. It rejects with UNREACHABLE only if the call was not sent: the connection is
+ * established first, and any later failure leaves the outcome unknown.
+ */
+function change<Request, Response>(
+  address: string,
+  method: MethodDefinition<Request, Response>,
+  request: Request,
+  timeoutMs: number,
+  dialer: Dialer | undefined,
+): Promise<Response> {
+  return withConnection(address, timeoutMs, dialer, (client) =>
+    callUnary(client, method, request, { peer: address, timeoutMs, changes: true }),
+  );
+}
+
+/**
+ * Connects before making the call. Rejects promptly with UNREACHABLE if the node is off or paused, so that another node
+ * can be tried.
+ */
+function withConnection<T>(
+  address: string,
+  timeoutMs: number,
+  dialer: Dialer | undefined,
+  call: (client: Client) => Promise<T>,
+): Promise<T> {
+  return withChannel(address, dialer, async (client) => {
+    await waitUntilReady(client, address, Math.min(timeoutMs, CONNECT_TIMEOUT_MS));
+    return call(client);
+  });
+}
+
+async function withChannel<T>(
+  address: string,
+  dialer: Dialer | undefined,
+  call: (client: Client) => Promise<T>,
+): Promise<T> {
+  const client = openChannel(address, LIMITS.maxClientMessageBytes, dialer);
+  try {
+    return await call(client);
+  } catch (error) {
+    if (error instanceof DcacheError && error.code === 'UNREACHABLE') throw whyUnsafe(client, address) ?? error;
+    throw error;
+  } finally {
+    client.close();
+  }
+}

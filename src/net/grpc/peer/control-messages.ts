@@ -1,0 +1,161 @@
+/**
+ * Converts heartbeats, their replies and discovery messages between internal and generated types. Fields added by later
+ * releases are ignored, and fields that earlier releases do not send are 0, false or empty.
+ */
+import type { ControlMessage } from '../../../actors/control/control-message.js';
+import { parseAddress } from '../../../base/address.js';
+import { MalformedBytes } from '../../../base/byte-reader.js';
+import { isIncarnation, isNodeId, type Incarnation, type NodeId } from '../../../base/ids.js';
+import { LIMITS } from '../../../base/limits.js';
+import type { Directory, NodeEndpoints } from '../../../core/cluster/discovery/directory.js';
+import type { UnavailableGroup, Heartbeat, HeartbeatReply } from '../../../core/cluster/leases/heartbeat.js';
+import type { GroupMember } from '../../../core/cluster/map/cluster-map.js';
+import type { Declaration } from '../../../core/cluster/map/map-commands.js';
+import type * as wire from '../generated/dcache/v1/raft.js';
+
+const MAX_ADDRESS_LENGTH = 512;
+
+export function writeControlMessage(message: ControlMessage): wire.ControlMessage {
+  switch (message.type) {
+    case 'heartbeat':
+      return { kind: { $case: 'heartbeat', value: writeHeartbeat(message.heartbeat) } };
+    case 'heartbeat-reply':
+      return { kind: { $case: 'reply', value: writeReply(message.reply) } };
+    case 'directory':
+      return { kind: { $case: 'directory', value: writeDirectory(message.directory) } };
+    case 'node-report': {
+      const usedNames = [...message.report.usedNames];
+      const inherited = message.inherited && writeDirectory(message.inherited);
+      return { kind: { $case: 'nodeReport', value: { ...message.report, usedNames, inherited } } };
+    }
+    case 'failover':
+      return { kind: { $case: 'failover', value: message.request } };
+  }
+}
+
+/** Converts a message, or returns undefined for a kind that only later releases know. Throws MalformedBytes. */
+export function readControlMessage({ kind }: wire.ControlMessage): ControlMessage | undefined {
+  switch (kind?.$case) {
+    case undefined:
+      return undefined;
+    case 'heartbeat':
+      return { type: 'heartbeat', heartbeat: readHeartbeat(kind.value) };
+    case 'reply':
+      return { type: 'heartbeat-reply', reply: readReply(kind.value) };
+    case 'directory':
+      return { type: 'directory', directory: readDirectory(kind.value) };
+    case 'nodeReport': {
+      const { inherited, ...report } = kind.value;
+      checkEndpoints(report);
+      checkIndexes(report.usedNames);
+      return { type: 'node-report', report, inherited: inherited && readDirectory(inherited) };
+    }
+    case 'failover':
+      return { type: 'failover', request: kind.value };
+  }
+}
+
+function writeDirectory(directory: Directory): wire.Directory {
+  return {
+    ...directory,
+    nodes: [...directory.nodes],
+    names: [...directory.names],
+    usedNames: [...directory.usedNames],
+  };
+}
+
+function readDirectory(directory: wire.Directory): Directory {
+  const { nodes, names } = directory;
+  if (Math.max(nodes.length, names.length) > LIMITS.maxNodes) throw new MalformedBytes('the directory is too large');
+  checkIndexes(directory.usedNames);
+  for (const node of nodes) {
+    readNodeId(node.nodeId);
+    checkEndpoints(node);
+  }
+  return directory;
+}
+
+function checkIndexes(indexes: readonly number[]): void {
+  if (indexes.some((index) => index >= LIMITS.maxNodes)) throw new MalformedBytes('not the index of a master name');
+}
+
+/** These strings reach clients in space-separated events, so they must be well-formed. */
+function checkEndpoints({ runId, redisAddress, sentinelAddress }: NodeEndpoints): void {
+  if (!/^[0-9a-f]{40}$/.test(runId)) throw new MalformedBytes('not a run id');
+  for (const address of [redisAddress, sentinelAddress]) {
+    if (address === '' || (address.length <= MAX_ADDRESS_LENGTH && parseAddress(address) !== undefined)) continue;
+    throw new MalformedBytes('not an address');
+  }
+}
+
+function writeHeartbeat(heartbeat: Heartbeat): wire.Heartbeat {
+  return {
+    ...heartbeat,
+    letGo: [...heartbeat.letGo],
+    declarations: [...heartbeat.declarations],
+    brokenJoins: [...heartbeat.brokenJoins],
+    // Ages may be fractions of a millisecond.
+    unacknowledged: heartbeat.unacknowledged.map(({ nodeId, ageMs }) => ({ nodeId, ageMs: Math.ceil(ageMs) })),
+    disconnected: [...heartbeat.disconnected],
+    lastIndexes: [...heartbeat.lastIndexes],
+    damaged: [...heartbeat.damaged],
+    loads: [...heartbeat.loads],
+    resumes: heartbeat.resumes.map((source) => ({ ...source, logs: [...source.logs] })),
+    commitsWaiting: [...heartbeat.commitsWaiting],
+    adopting: [...heartbeat.adopting],
+    retained: heartbeat.retained.map((copy) => ({ ...copy, partitions: [...copy.partitions] })),
+  };
+}
+
+function readHeartbeat(heartbeat: wire.Heartbeat): Heartbeat {
+  return {
+    ...heartbeat,
+    ...readMember(heartbeat),
+    declarations: heartbeat.declarations.map(readDeclaration),
+    unacknowledged: heartbeat.unacknowledged.map(({ nodeId, ageMs }) => ({ nodeId: readNodeId(nodeId), ageMs })),
+    disconnected: heartbeat.disconnected.map(readNodeId),
+  };
+}
+
+function writeReply(reply: HeartbeatReply): wire.HeartbeatReply {
+  const troubles = reply.troubles.map((trouble) => ({
+    ...trouble,
+    over: [...trouble.over],
+    silent: [...trouble.silent],
+  }));
+  const exceptGroups = [...reply.exceptGroups];
+  const unreachable = [...reply.unreachable];
+  return { ...reply, letGo: [...reply.letGo], handOver: [...reply.handOver], exceptGroups, troubles, unreachable };
+}
+
+function readReply(reply: wire.HeartbeatReply): HeartbeatReply {
+  return {
+    ...reply,
+    incarnation: readIncarnation(reply.incarnation),
+    troubles: reply.troubles.map(readUnavailableGroup),
+    unreachable: reply.unreachable.map(readNodeId),
+  };
+}
+
+function readUnavailableGroup(trouble: wire.GroupTrouble): UnavailableGroup {
+  return { ...trouble, over: trouble.over.map(readNodeId), silent: trouble.silent.map(readNodeId) };
+}
+
+function readDeclaration({ learner, ...declaration }: wire.Declaration): Declaration {
+  if (learner === undefined) throw new MalformedBytes('a declaration without members');
+  return { ...declaration, learner: readMember(learner) };
+}
+
+function readMember({ nodeId, incarnation }: wire.GroupMember): GroupMember {
+  return { nodeId: readNodeId(nodeId), incarnation: readIncarnation(incarnation) };
+}
+
+function readNodeId(text: string): NodeId {
+  if (!isNodeId(text)) throw new MalformedBytes('not a node id');
+  return text;
+}
+
+function readIncarnation(number: number): Incarnation {
+  if (!isIncarnation(number)) throw new MalformedBytes('not an incarnation');
+  return number;
+}

@@ -1,0 +1,290 @@
+/**
+ * Maintains this node's connection to one peer: a handshake that verifies the peer's identity, then two lanes of
+ * messages. Raft heartbeats, votes and node heartbeats have their own lane, so that they do not wait behind log
+ * entries. Lanes are control links (control-link.ts), or gRPC streams for earlier releases and where a middlebox passes
+ * only gRPC. On any failure everything is closed and reopened after a growing backoff.
+ */
+import type { Client, ClientWritableStream } from '@grpc/grpc-js';
+import { isHeartbeatMessage, type ControlMessage } from '../../../actors/control/control-message.js';
+import { encodeControlMessage } from '../../../actors/control/control-message-codec.js';
+import type { PeerAddress } from '../../../actors/control/ports.js';
+import { parseAddress } from '../../../base/address.js';
+import { asDcacheError, DcacheError, UnsafeAddress, type ErrorCode } from '../../../base/errors.js';
+import { featuresOf } from '../../../base/features.js';
+import { LIMITS } from '../../../base/limits.js';
+import { eventLoopScheduler } from '../../../base/scheduling/scheduler.js';
+import type { NodeIdentity } from '../../../core/cluster/membership/node-identity.js';
+import { encodePeerMessage } from '../../../core/raft/message-codec.js';
+import type { PeerMessage } from '../../../core/raft/messages.js';
+import { Reconnector, type BackoffRange } from '../../link/backoff.js';
+import { deferredFlush } from '../../link/deferred-flush.js';
+import type { Dialer } from '../../security/dialer.js';
+import { openChannel, whyUnsafe } from '../channel.js';
+import type { RaftMessages } from '../generated/dcache/v1/raft.js';
+import { fromGrpcError } from '../status.js';
+import { type Lane, ControlSendQueue } from './control-link.js';
+import { writeControlMessage } from './control-messages.js';
+import { greetPeer, openMessageStream } from './peer-calls.js';
+
+const HELLO_TIMEOUT_MS = 1_000;
+const TRIES_FOR_LINKS = 3;
+/** Appends are dropped while more than this many bytes are unsent. Raft resends them once the peer keeps up. */
+const MAX_UNSENT_BYTES = LIMITS.maxInflightAppendBytes + LIMITS.maxPeerMessageBytes;
+
+/**
+ * The frame size limit. The messages of one event-loop iteration, such as a window of appends followed by one with a
+ * large value, can exceed the size of one gRPC message.
+ */
+const FRAME_BYTES = LIMITS.maxAppendBytes;
+
+/** Errors that mean that the peer is unreachable or gone, as opposed to a refusal from the peer. */
+const BROKEN_CODES: ReadonlySet<ErrorCode> = new Set([
+  'UNREACHABLE',
+  'DEADLINE_EXCEEDED',
+  'OUTCOME_UNKNOWN',
+  'SHUTTING_DOWN',
+]);
+
+export const PEER_PAUSES: BackoffRange = { firstPauseMs: 50, longestPauseMs: 1_000 };
+
+export interface PeerLinkListener {
+  nodeIdentity(): NodeIdentity;
+  onConnected(peer: PeerAddress): void;
+  /** Called when the connection breaks or cannot be established. */
+  onBroken(peer: PeerAddress): void;
+  onRefused(peer: PeerAddress, message: string): void;
+}
+
+interface Lanes {
+  readonly urgent: Lane;
+  readonly bulk: Lane;
+}
+
+const EMPTY_BATCH: RaftMessages = { speaker: undefined, messages: [], control: [], controlMessages: [] };
+
+export class PeerLink {
+  readonly peer: PeerAddress;
+  private readonly listener: PeerLinkListener;
+  private readonly reconnector: Reconnector;
+  private readonly dialer: Dialer;
+  private client: Client | undefined;
+  private lanes: Lanes | undefined;
+  /** The open lanes, including those still connecting. */
+  private opened: readonly Lane[] = [];
+  private linksNotMade = 0;
+  /** The peer's last refusal. It is reported once, regardless of the number of retries. */
+  private refusal = '';
+  private closed = false;
+
+  constructor(peer: PeerAddress, listener: PeerLinkListener, pauses: BackoffRange, dialer: Dialer) {
+    this.dialer = dialer;
+    this.peer = peer;
+    this.listener = listener;
+    this.reconnector = new Reconnector(pauses, eventLoopScheduler, () => void this.connect());
+    void this.connect();
+  }
+
+  get connected(): boolean {
+    return this.lanes !== undefined;
+  }
+
+  send(message: PeerMessage): void {
+    const { lanes } = this;
+    if (lanes === undefined) return;
+    if (isUrgent(message)) lanes.urgent.send(message);
+    else if (lanes.bulk.unsentBytes <= MAX_UNSENT_BYTES) lanes.bulk.send(message);
+  }
+
+  /** Sends a heartbeat, a reply to one, or a discovery message. */
+  sendControl(message: ControlMessage): void {
+    this.lanes?.urgent.sendControl(message);
+  }
+
+  resetBackoff(incarnation: number): void {
+    if (this.client === undefined) this.reconnector.onPeerSeen(incarnation);
+  }
+
+  close(): void {
+    this.closed = true;
+    this.reconnector.cancel();
+    this.hangUp();
+  }
+
+  /** Makes one connection attempt. Never rejects. */
+  private async connect(): Promise<void> {
+    const client = openChannel(this.peer.controlAddress, LIMITS.maxPeerMessageBytes, this.dialer);
+    this.client = client;
+    try {
+      const other = await greetPeer(client, this.peer.controlAddress, this.listener.nodeIdentity(), HELLO_TIMEOUT_MS);
+      this.checkIdentity(other);
+      const knowsLinks = featuresOf(other.newestVersion).controlLinks;
+      const links = knowsLinks && this.client === client ? await this.openLinks(client) : undefined;
+      if (this.closed || this.client !== client) return;
+      this.lanes = links ?? this.openStreams(client);
+      this.reconnector.reset();
+      this.linksNotMade = 0;
+      this.refusal = '';
+      this.listener.onConnected(this.peer);
+    } catch (error) {
+      this.onBroken(client, whyUnsafe(client, this.peer.controlAddress) ?? error);
+    }
+  }
+
+  private checkIdentity(other: NodeIdentity): void {
+    if (other.raftId === this.peer.raftId) return;
+    const { nodeId, raftId, controlAddress } = this.peer;
+    const found =
+      other.raftId === 0 ? `${other.nodeId} without a raft id` : `${other.nodeId} with raft id ${other.raftId}`;
+    throw new DcacheError(
+      'UNREACHABLE',
+      `${controlAddress} should be ${nodeId} with raft id ${raftId}, but is ${found}`,
+    );
+  }
+
+  /** Returns undefined if the links could not be established although the peer responds over gRPC. */
+  private async openLinks(client: Client): Promise<Lanes | undefined> {
+    const { controlAddress } = this.peer;
+    if (parseAddress(controlAddress) === undefined) return undefined;
+    const open = (): ControlSendQueue =>
+      new ControlSendQueue(controlAddress, this.listener.nodeIdentity(), this.dialer);
+    const lanes = { urgent: open(), bulk: open() };
+    const links = Object.values(lanes);
+    this.opened = links;
+    await Promise.all(links.map(({ made }) => made));
+    if (links.every(({ isOpen }) => isOpen)) {
+      for (const link of links) link.onBroken = (cause) => this.onBroken(client, new DcacheError('UNREACHABLE', cause));
+      client.close();
+      return lanes;
+    }
+    for (const link of links) link.close();
+    // The peer has usually just gone down, so only repeated failures cause the fallback to gRPC streams.
+    if (++this.linksNotMade < TRIES_FOR_LINKS) throw new DcacheError('UNREACHABLE', `no link to ${controlAddress}`);
+    return undefined;
+  }
+
+  private openStreams(client: Client): Lanes {
+    const nodeIdentity = (): NodeIdentity => this.listener.nodeIdentity();
+    const open = (): Lane => new StreamLane(client, nodeIdentity, (error) => this.onBroken(client, error));
+    const lanes = { urgent: open(), bulk: open() };
+    this.opened = Object.values(lanes);
+    return lanes;
+  }
+
+  /** @param client The connection that broke. It is ignored unless it is the current one. */
+  private onBroken(client: Client, error: unknown): void {
+    if (this.closed || this.client !== client) return;
+    this.hangUp();
+    const { code, message } =
+      error instanceof DcacheError ? error : asDcacheError(fromGrpcError(error, this.peer.nodeId));
+    // A peer that starts or stops may close one connection too, but not repeatedly.
+    const isUnsafe = error instanceof UnsafeAddress && this.reconnector.isAtLongest;
+    const refused = !BROKEN_CODES.has(code) || isUnsafe;
+    if (refused && message !== this.refusal) {
+      this.refusal = message;
+      this.listener.onRefused(this.peer, message);
+    }
+    this.listener.onBroken(this.peer);
+    this.reconnector.schedule();
+  }
+
+  /**
+   * Often called on a stream reset, while nghttp2 is still processing its input. Cancelling a stream at that point can
+   * send Node's HTTP/2 into an endless loop (seen with a peer that was paused and resumed), so the streams are
+   * cancelled later.
+   */
+  private hangUp(): void {
+    const { client, opened } = this;
+    this.client = undefined;
+    this.lanes = undefined;
+    this.opened = [];
+    setImmediate(() => {
+      for (const lane of opened) lane.close();
+      client?.close();
+    });
+  }
+}
+
+/** A lane that sends all messages of an event-loop iteration in one gRPC message, or in a few if they are large. */
+class StreamLane implements Lane {
+  unsentBytes = 0;
+  private readonly stream: ClientWritableStream<RaftMessages>;
+  private readonly nodeIdentity: () => NodeIdentity;
+  private readonly messages: Uint8Array[] = [];
+  private readonly control: ControlMessage[] = [];
+  private readonly flushLater = deferredFlush(queueMicrotask, () => this.flush());
+
+  constructor(client: Client, nodeIdentity: () => NodeIdentity, onBroken: (error: Error) => void) {
+    this.nodeIdentity = nodeIdentity;
+    this.stream = openMessageStream(client, (error: Error | null) => {
+      onBroken(error ?? new DcacheError('UNREACHABLE', 'the peer closed the stream'));
+    });
+    this.stream.on('error', () => undefined); // The callback above gets the error too.
+    this.stream.write({ ...EMPTY_BATCH, speaker: nodeIdentity() });
+  }
+
+  send(message: PeerMessage): void {
+    this.flushLater();
+    const bytes = encodePeerMessage(message);
+    this.unsentBytes += bytes.length;
+    this.messages.push(bytes);
+  }
+
+  sendControl(message: ControlMessage): void {
+    this.flushLater();
+    this.control.push(message);
+  }
+
+  close(): void {
+    this.stream.cancel();
+  }
+
+  private flush(): void {
+    const frames = cutFrames(this.messages.splice(0));
+    for (const messages of frames.length > 0 ? frames : [[]]) {
+      const batch = { ...EMPTY_BATCH, messages, ...this.inForm(this.control.splice(0)) };
+      this.stream.write(batch, () => (this.unsentBytes -= bytesOf(messages)));
+    }
+  }
+
+  /** Encodes the messages in a format that all nodes of the cluster can read. */
+  private inForm(control: readonly ControlMessage[]): Pick<RaftMessages, 'control' | 'controlMessages'> {
+    return featuresOf(this.nodeIdentity().clusterVersion).protobufHeartbeats
+      ? { control: [], controlMessages: control.map(writeControlMessage) }
+      : { control: control.filter(isHeartbeatMessage).map(encodeControlMessage), controlMessages: [] };
+  }
+}
+
+/** Splits messages into frames that hold at most FRAME_BYTES or a single message. */
+function cutFrames(messages: readonly Uint8Array[]): Uint8Array[][] {
+  const frames: Uint8Array[][] = [];
+  let bytes = Infinity;
+  for (const message of messages) {
+    bytes += message.length;
+    if (bytes > FRAME_BYTES) {
+      frames.push([]);
+      bytes = message.length;
+    }
+    frames.at(-1)?.push(message);
+  }
+  return frames;
+}
+
+function bytesOf(messages: readonly Uint8Array[]): number {
+  return messages.reduce((sum, message) => sum + message.length, 0);
+}
+
+/** Returns whether a message is small and useless if late. All other messages keep their relative order. */
+function isUrgent(message: PeerMessage): boolean {
+  switch (message.type) {
+    case 'heartbeat':
+    case 'heartbeat-response':
+    case 'vote':
+    case 'pre-vote':
+    case 'vote-response':
+    case 'pre-vote-response':
+    case 'timeout-now':
+      return true;
+    default:
+      return false;
+  }
+}

@@ -1,0 +1,107 @@
+/** Implements PeerTransport for a real node, with one PeerLink per peer and unary calls for handshakes and joins. */
+import type { ControlMessage } from '../../../actors/control/control-message.js';
+import type { JoinAnswer, PeerAddress, PeerHandler, PeerTransport } from '../../../actors/control/ports.js';
+import { DcacheError } from '../../../base/errors.js';
+import { LIMITS } from '../../../base/limits.js';
+import type { NodeIdentity } from '../../../core/cluster/membership/node-identity.js';
+import type { PeerMessage, SnapshotMessage } from '../../../core/raft/messages.js';
+import type { BackoffRange } from '../../link/backoff.js';
+import { PLAIN, type Dialer } from '../../security/dialer.js';
+import { openChannel, whyUnsafe } from '../channel.js';
+import { greetPeer, joinThrough } from './peer-calls.js';
+import { PEER_PAUSES, PeerLink, type PeerLinkListener } from './peer-link.js';
+import { streamSnapshot } from './snapshot-stream.js';
+
+export class GrpcPeerTransport implements PeerTransport {
+  private readonly dialer: Dialer;
+  private readonly pauses: BackoffRange;
+  private readonly links = new Map<number, PeerLink>();
+  private handler: PeerHandler | undefined;
+
+  constructor(dialer: Dialer = PLAIN, pauses: BackoffRange = PEER_PAUSES) {
+    this.dialer = dialer;
+    this.pauses = pauses;
+  }
+
+  /** Sets the handler. Call it before anything is sent. */
+  serve(handler: PeerHandler): void {
+    this.handler = handler;
+  }
+
+  send(messages: readonly PeerMessage[]): void {
+    for (const message of messages) this.links.get(message.to)?.send(message);
+  }
+
+  sendControl(to: number, message: ControlMessage): void {
+    this.links.get(to)?.sendControl(message);
+  }
+
+  setPeers(peers: readonly PeerAddress[]): void {
+    const wanted = new Map(peers.map((peer) => [peer.raftId, peer]));
+    for (const [raftId, link] of this.links) {
+      if (wanted.get(raftId)?.controlAddress === link.peer.controlAddress) continue;
+      link.close();
+      this.links.delete(raftId);
+    }
+    for (const [raftId, peer] of wanted) {
+      if (!this.links.has(raftId))
+        this.links.set(raftId, new PeerLink(peer, this.linkListener(), this.pauses, this.dialer));
+    }
+  }
+
+  /** Ends the reconnect backoff for a peer that has just sent this node a handshake. */
+  onGreeted({ raftId, incarnation }: NodeIdentity): void {
+    this.links.get(raftId)?.resetBackoff(incarnation);
+  }
+
+  connected(): ReadonlyMap<number, string> {
+    const established = [...this.links].filter(([, link]) => link.connected);
+    return new Map(established.map(([raftId, { peer }]) => [raftId, peer.controlAddress]));
+  }
+
+  async sendSnapshot(message: SnapshotMessage, pieces: AsyncIterable<Uint8Array>): Promise<void> {
+    const address = this.links.get(message.to)?.peer.controlAddress;
+    if (address === undefined) throw new DcacheError('UNREACHABLE', `no address is known for raft id ${message.to}`);
+    await this.once(address, (client) => streamSnapshot(client, address, this.nodeIdentity(), message, pieces));
+  }
+
+  hello(controlAddress: string, timeoutMs: number): Promise<NodeIdentity> {
+    return this.once(controlAddress, (client) => greetPeer(client, controlAddress, this.nodeIdentity(), timeoutMs));
+  }
+
+  join(controlAddress: string, replaces: boolean, timeoutMs: number): Promise<JoinAnswer> {
+    return this.once(controlAddress, (client) =>
+      joinThrough(client, controlAddress, this.nodeIdentity(), replaces, timeoutMs),
+    );
+  }
+
+  close(): void {
+    for (const link of this.links.values()) link.close();
+    this.links.clear();
+  }
+
+  private nodeIdentity(): NodeIdentity {
+    if (this.handler === undefined) throw new Error('the transport is used before it serves');
+    return this.handler.nodeIdentity();
+  }
+
+  private async once<T>(address: string, call: (client: ReturnType<typeof openChannel>) => Promise<T>): Promise<T> {
+    const client = openChannel(address, LIMITS.maxPeerMessageBytes, this.dialer);
+    try {
+      return await call(client);
+    } catch (error) {
+      throw whyUnsafe(client, address) ?? error;
+    } finally {
+      client.close();
+    }
+  }
+
+  private linkListener(): PeerLinkListener {
+    return {
+      nodeIdentity: () => this.nodeIdentity(),
+      onConnected: () => this.handler?.onPeerConnected(),
+      onBroken: (peer) => this.handler?.onPeerUnreachable(peer.raftId),
+      onRefused: (peer, message) => this.handler?.onRefusedByPeer(peer.nodeId, message),
+    };
+  }
+}

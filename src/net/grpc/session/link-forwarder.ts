@@ -1,0 +1,163 @@
+/**
+ * Forwards requests to the primary or leader: small ones over a forwarding link, and all others over a Session, which
+ * costs several times the CPU time.
+ *
+ * A node announces on its Session that it accepts links, at its data port in ecc mode and at its client port in raft
+ * mode. An older node does not, and so is never sent a handshake that it would not understand. The first requests to a
+ * node therefore use the Session, as do all requests while there is no link. Only requests on the same link stay in
+ * order; those on the other path may overtake them.
+ */
+import type { Forwarder } from '../../../actors/data/request-router.js';
+import type { WorkingMemory } from '../../../actors/data/working-memory.js';
+import { parseAddress } from '../../../base/address.js';
+import type { Logger } from '../../../base/log.js';
+import type { Counter, Metrics } from '../../../base/metrics.js';
+import { eventLoopScheduler, type Scheduler } from '../../../base/scheduling/scheduler.js';
+import type { Caller, KvRequest } from '../../../core/store/requests.js';
+import { type LinkSelf, nodeIntroduction, clientIntroduction, type Introduction } from '../../link/handshake.js';
+import type { LinkTimings, LinkEnd } from '../../link/link.js';
+import { LinkPool } from '../../link/link-pool.js';
+import { DEFAULT_TIMINGS } from '../../protocols/data/data-links.js';
+import { isSmall } from '../../protocols/forwarding/kv-frames.js';
+import { RpcClient } from '../../protocols/forwarding/rpc-client.js';
+import { type Dialer, PLAIN } from '../../security/dialer.js';
+import { SessionForwarder } from './session-forwarder.js';
+
+/** The backoff after a link closes or fails to open. */
+const PAUSE_MS = 1_000;
+/**
+ * A link that has been idle for this long is closed when another one is opened, since its node is no longer a primary
+ * or leader.
+ */
+const UNUSED_MS = 30_000;
+
+/** Identifies a node that has no data port. */
+interface ClientSelf extends Pick<LinkSelf, 'clusterId'> {
+  readonly clientAddress: string;
+}
+
+export interface LinkForwarderOptions {
+  readonly self: LinkSelf | ClientSelf;
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+  readonly memory?: WorkingMemory;
+  readonly scheduler?: Scheduler;
+  readonly timings?: LinkTimings;
+  readonly dialer?: Dialer;
+}
+
+export class LinkForwarder implements Forwarder {
+  private readonly self: LinkSelf | ClientSelf;
+  private readonly logger: Logger;
+  private readonly scheduler: Scheduler;
+  private readonly timings: LinkTimings;
+  private readonly dialer: Dialer;
+  private readonly sessions: SessionForwarder;
+  /** The links by client address. */
+  private readonly links: LinkPool<RpcClient>;
+  /** The reason for the last refusal of a link, by client address. It is reported once. */
+  private readonly refusals = new Map<string, string>();
+  private readonly byLink: Counter;
+  private readonly bySession: Counter;
+
+  constructor({
+    self,
+    logger,
+    metrics,
+    memory,
+    scheduler = eventLoopScheduler,
+    timings = DEFAULT_TIMINGS,
+    dialer = PLAIN,
+  }: LinkForwarderOptions) {
+    this.self = self;
+    this.logger = logger;
+    this.scheduler = scheduler;
+    this.timings = timings;
+    this.dialer = dialer;
+    this.links = new LinkPool(
+      () => scheduler.nowMs(),
+      (address) => this.dial(address),
+    );
+    this.sessions = new SessionForwarder(() => self.clusterId(), dialer, memory);
+    this.byLink = metrics.counter('forwardedRequests', { way: 'link' });
+    this.bySession = metrics.counter('forwardedRequests', { way: 'session' });
+  }
+
+  forward(clientAddress: string, request: KvRequest, timeoutMs: number, caller: Caller): void {
+    const link = this.links.to(clientAddress);
+    // The link would only redirect a read that is known to be large.
+    if (link?.isReady === true && isSmall(request) && (request.type !== 'get' || request.ifLarge !== 'claimed')) {
+      this.byLink.add();
+      return link.ask(request, timeoutMs, caller);
+    }
+    // A session would return a collection of any size.
+    const needsSize = request.type === 'get' && request.ifLarge === 'describe' && request.hash !== undefined;
+    this.forwardBySession(
+      clientAddress,
+      needsSize ? { type: 'inspect', key: request.key } : request,
+      timeoutMs,
+      caller,
+    );
+  }
+
+  prepare(clientAddress: string): void {
+    this.sessions.prepare(clientAddress);
+  }
+
+  cannotConnect(clientAddress: string): boolean {
+    return this.sessions.cannotConnect(clientAddress);
+  }
+
+  close(): void {
+    for (const link of this.links.stop()) link.close();
+    this.sessions.close();
+  }
+
+  private forwardBySession(clientAddress: string, request: KvRequest, timeoutMs: number, caller: Caller): void {
+    this.bySession.add();
+    this.sessions.forward(clientAddress, request, timeoutMs, caller);
+  }
+
+  private dial(clientAddress: string): RpcClient | undefined {
+    const introduction = this.introductionTo(clientAddress);
+    if (introduction === undefined || parseAddress(introduction.address) === undefined) return undefined;
+    for (const link of this.links.all) if (link.lastUsedMs < this.scheduler.nowMs() - UNUSED_MS) link.close();
+    return new RpcClient({
+      introduction,
+      scheduler: this.scheduler,
+      timings: this.timings,
+      dialer: this.dialer,
+      askBySession: (request, timeoutMs, caller) => {
+        if (request.type === 'get' && request.ifLarge === 'describe')
+          this.forward(clientAddress, { type: 'inspect', key: request.key }, timeoutMs, caller);
+        else this.forwardBySession(clientAddress, request, timeoutMs, caller);
+      },
+      onOver: (end) => {
+        this.links.onClosed(clientAddress, PAUSE_MS);
+        this.note(clientAddress, introduction.name, end);
+      },
+    });
+  }
+
+  /** Returns undefined if the node has not announced that it accepts links. */
+  private introductionTo(address: string): Introduction | undefined {
+    const { self, sessions } = this;
+    if ('clientAddress' in self) {
+      const identity = { clusterId: self.clusterId(), address: self.clientAddress };
+      return sessions.takesLinks(address) ? clientIntroduction('client', address, identity) : undefined;
+    }
+    const peer = sessions.linkPeer(address);
+    return peer && nodeIntroduction('forwarding', self, peer);
+  }
+
+  private note(clientAddress: string, peer: string, { type, cause }: LinkEnd): void {
+    const fields = { peer, cause };
+    if (type === 'ended') this.logger.info(fields, 'a forwarding link was closed');
+    else if (type === 'not-made') this.logger.debug(fields, 'a forwarding link cannot be established');
+    else if (type === 'fault') this.logger.warn(fields, 'a forwarding link was dropped');
+    else if (cause !== this.refusals.get(clientAddress)) {
+      this.refusals.set(clientAddress, cause);
+      this.logger.warn(fields, 'a forwarding link was refused');
+    }
+  }
+}

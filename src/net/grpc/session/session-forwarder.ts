@@ -1,0 +1,103 @@
+/** Forwards requests to the primary or leader over one Session per node, which is kept while it is in use. */
+import type { Forwarder } from '../../../actors/data/request-router.js';
+import type { WorkingMemory } from '../../../actors/data/working-memory.js';
+import type { DataPeer } from '../../../actors/ecc/ports.js';
+import { asDcacheError, DcacheError } from '../../../base/errors.js';
+import { LIMITS } from '../../../base/limits.js';
+import type { Caller, KvRequest } from '../../../core/store/requests.js';
+import { PLAIN, type Dialer } from '../../security/dialer.js';
+import { pinTo, type ClusterPin } from '../cluster-pin.js';
+import { SessionClient } from './session-client.js';
+
+/**
+ * A session that has been idle for this long is closed when another one is opened, since its node is no longer a
+ * primary or leader.
+ */
+const UNUSED_MS = 30_000;
+/** The least interval between attempts to connect to a node without a request for it. */
+const RETRY_MS = 250;
+
+interface UsedSession {
+  readonly session: SessionClient;
+  usedAtMs: number;
+  /** Whether a request has failed to connect, and the session has not been seen connected since. */
+  hasFailed: boolean;
+}
+
+export class SessionForwarder implements Forwarder {
+  /** The sessions by client address. */
+  private readonly sessions = new Map<string, UsedSession>();
+  private readonly memory: WorkingMemory | undefined;
+  private readonly pin: ClusterPin;
+  private readonly dialer: Dialer;
+
+  /** @param clusterId Returns this node's cluster id, which is empty until it is known. */
+  constructor(clusterId: () => string, dialer: Dialer = PLAIN, memory?: WorkingMemory) {
+    this.memory = memory;
+    this.dialer = dialer;
+    this.pin = pinTo(clusterId);
+  }
+
+  forward(clientAddress: string, request: KvRequest, timeoutMs: number, caller: Caller): void {
+    const used = this.sessions.get(clientAddress) ?? this.open(clientAddress);
+    used.usedAtMs = performance.now();
+    const { pending } = used.session;
+    if (pending >= LIMITS.maxRequestsInFlight) {
+      const inProgress = `${pending} requests to ${clientAddress} are in flight, the limit is ${LIMITS.maxRequestsInFlight}`;
+      return caller.onFailure(new DcacheError('OVERLOADED', `${inProgress}; wait for some of them`));
+    }
+    used.session.execute(request, timeoutMs, true).then(
+      (reply) => caller.onReply(reply),
+      (error: unknown) => {
+        const failure = asDcacheError(error);
+        used.hasFailed ||= failure.code === 'UNREACHABLE';
+        caller.onFailure(failure);
+      },
+    );
+  }
+
+  prepare(clientAddress: string): void {
+    const used = this.sessions.get(clientAddress) ?? this.open(clientAddress);
+    used.usedAtMs = performance.now();
+    void used.session.prepare();
+  }
+
+  cannotConnect(clientAddress: string): boolean {
+    const used = this.sessions.get(clientAddress);
+    if (used === undefined) return false;
+    used.hasFailed &&= !used.session.isConnected;
+    // The node sends its clients elsewhere, so no request would find out that the port is open again.
+    if (used.hasFailed && performance.now() - used.usedAtMs >= RETRY_MS) this.prepare(clientAddress);
+    return used.hasFailed;
+  }
+
+  /**
+   * Returns the node at that address if it has announced, on a session that is still open, that it accepts forwarding
+   * links.
+   */
+  linkPeer(clientAddress: string): DataPeer | undefined {
+    return this.sessions.get(clientAddress)?.session.linkPeer;
+  }
+
+  /** Returns whether that node has announced that it accepts links at its client port. */
+  takesLinks(clientAddress: string): boolean {
+    return this.sessions.get(clientAddress)?.session.takesLinks === true;
+  }
+
+  close(): void {
+    for (const { session } of this.sessions.values()) session.close();
+  }
+
+  private open(clientAddress: string): UsedSession {
+    const unusedSinceMs = performance.now() - UNUSED_MS;
+    for (const [address, { session, usedAtMs }] of [...this.sessions]) {
+      if (usedAtMs > unusedSinceMs || session.pending > 0) continue;
+      this.sessions.delete(address);
+      session.close();
+    }
+    const session = new SessionClient(clientAddress, () => undefined, this.memory, this.pin, this.dialer);
+    const opened = { session, usedAtMs: 0, hasFailed: false };
+    this.sessions.set(clientAddress, opened);
+    return opened;
+  }
+}

@@ -1,0 +1,218 @@
+/**
+ * Collects a node's output on one Session during an event-loop iteration and writes it in batches of bounded size.
+ * Large reply values are sent in between, one piece at a time, once the client has granted them.
+ *
+ * A client that does not read applies backpressure: nothing more is written, and this object's owner stops reading
+ * requests.
+ */
+import { LIMITS } from '../../../base/limits.js';
+import type { KvReply } from '../../../core/store/requests.js';
+import { deferredFlush } from '../../link/deferred-flush.js';
+import { CLIENT_LINK_VERSION } from '../../protocols/forwarding/kv-frames.js';
+import type { KvReply as WireKvReply, SessionResponse } from '../generated/dcache/v1/kv.js';
+import { writeReply, type WireReply } from './kv-replies.js';
+import { cutReply } from './large-replies.js';
+import { OutgoingValues } from './value-pieces.js';
+
+/** The size of a reply's numbers, flags and lengths. */
+const REPLY_OVERHEAD_BYTES = 32;
+/** A value is released if its client has not received it this long after the request's deadline. */
+const DOWNLOAD_GRACE_MS = 1_000;
+
+export const EMPTY_RESPONSE: SessionResponse = {
+  replies: [],
+  topology: undefined,
+  closing: false,
+  pieces: [],
+  grants: [],
+  pieceBytes: 0,
+  largeValueBytes: 0,
+  forwardingPort: undefined,
+  linkVersion: 0,
+};
+
+/** The writable side of the stream. */
+export interface SessionSink {
+  write(message: SessionResponse, onTaken?: () => void): boolean;
+  once(event: 'drain', listener: () => void): unknown;
+}
+
+export class SessionReplies {
+  private readonly sink: SessionSink;
+  private readonly takeTopology: () => SessionResponse['topology'];
+  private readonly onFlushed: () => void;
+  private readonly forwardingPort: SessionResponse['forwardingPort'];
+  private replies: WireKvReply[] = [];
+  private grants: number[] = [];
+  private readonly values = new OutgoingValues();
+  private readonly timers = new Map<number, NodeJS.Timeout>();
+  private isFirst = true;
+  private blocked = false;
+  /** The id of the request whose piece the stream has not accepted yet. */
+  private sending: number | undefined;
+  private isDiscarding = false;
+  private closed = false;
+
+  /**
+   * @param takeTopology Returns the topology to send with the next batch, or undefined if it has not changed.
+   * @param onFlushed Called after each flush.
+   * @param forwardingPort Announced in the first message.
+   */
+  constructor(
+    sink: SessionSink,
+    takeTopology: () => SessionResponse['topology'],
+    onFlushed: () => void,
+    forwardingPort: SessionResponse['forwardingPort'],
+  ) {
+    this.sink = sink;
+    this.takeTopology = takeTopology;
+    this.onFlushed = onFlushed;
+    this.forwardingPort = forwardingPort;
+  }
+
+  get isBlocked(): boolean {
+    return this.blocked;
+  }
+
+  /** Whether everything has been written. */
+  get isEmpty(): boolean {
+    return this.replies.length === 0 && this.values.count === 0;
+  }
+
+  addError(id: number, reply: WireReply): void {
+    this.push({ id, reply, valueBytes: 0 });
+  }
+
+  /**
+   * Queues a reply and takes ownership of it and its value.
+   * @param inPieces Whether the client accepts large values in pieces. A pinned value is always sent in pieces.
+   * @param timeLeftMs The time that the client has left to receive it.
+   */
+  add(id: number, reply: KvReply, inPieces: boolean, timeLeftMs: number): void {
+    const isWhole = !inPieces && reply.type !== 'pinned';
+    const { reply: rest, value } = isWhole ? { reply, value: undefined } : cutReply(reply);
+    if (value !== undefined) {
+      this.values.announce(id, value);
+      const letGo = (): void => this.drop(id);
+      this.timers.set(id, setTimeout(letGo, timeLeftMs + DOWNLOAD_GRACE_MS));
+    }
+    this.push({ id, reply: writeReply(rest), valueBytes: value?.bytes ?? 0 });
+  }
+
+  /** Tells the client that it may send the value that this request announced. */
+  addGrant(id: number): void {
+    this.grants.push(id);
+    this.flushLater();
+  }
+
+  /** Handles the client's grant for the value of that reply. */
+  onGranted(id: number): void {
+    this.values.grant(id);
+    this.writePieces();
+  }
+
+  /** Drops the value of a reply that the client no longer wants. */
+  drop(id: number): void {
+    this.forgetTimer(id);
+    if (this.sending === id) this.isDiscarding = true;
+    else this.values.drop(id);
+    this.flushLater();
+  }
+
+  /** Releases everything. */
+  close(): void {
+    this.closed = true;
+    this.replies = [];
+    this.values.dropAll();
+    for (const timer of this.timers.values()) clearTimeout(timer);
+    this.timers.clear();
+  }
+
+  readonly flushLater = deferredFlush(setImmediate, () => this.flush());
+
+  private push(reply: WireKvReply): void {
+    this.replies.push(reply);
+    this.flushLater();
+  }
+
+  private flush(): void {
+    let topology = this.closed || this.blocked ? undefined : this.takeTopology();
+    while (!this.closed && !this.blocked && (this.replies.length + this.grants.length > 0 || topology !== undefined)) {
+      this.writeBatch(topology);
+      topology = undefined;
+    }
+    this.writePieces();
+    this.onFlushed();
+  }
+
+  private writeBatch(topology: SessionResponse['topology']): void {
+    const { isFirst, forwardingPort } = this;
+    this.isFirst = false;
+    const { valuePieceBytes: pieceBytes, largeValueBytes } = LIMITS;
+    const isTaken = this.sink.write({
+      ...EMPTY_RESPONSE,
+      ...(isFirst ? { pieceBytes, largeValueBytes, forwardingPort, linkVersion: CLIENT_LINK_VERSION } : {}),
+      replies: this.takeBatch(),
+      topology,
+      grants: this.grants.splice(0),
+    });
+    if (isTaken) return;
+    this.blocked = true;
+    this.sink.once('drain', () => {
+      this.blocked = false;
+      this.flush();
+    });
+  }
+
+  private takeBatch(): WireKvReply[] {
+    let bytes = 0;
+    const end = this.replies.findIndex(({ reply }, index) => {
+      bytes += bytesOf(reply);
+      return index > 0 && bytes > LIMITS.maxSessionBatchBytes;
+    });
+    return this.replies.splice(0, end < 0 ? this.replies.length : end);
+  }
+
+  /**
+   * Writes one piece at a time. The next piece follows once the stream has accepted this one, after anything written
+   * meanwhile.
+   */
+  private writePieces(): void {
+    if (this.sending !== undefined || this.closed) return;
+    const piece = this.values.next();
+    if (piece === undefined) return;
+    const { id, data, isLast } = piece;
+    this.sending = id;
+    this.isDiscarding = false;
+    this.sink.write({ ...EMPTY_RESPONSE, pieces: [{ id, data, givenUp: false }] }, () => {
+      this.sending = undefined;
+      if (isLast || this.isDiscarding) this.drop(id);
+      this.writePieces();
+    });
+  }
+
+  private forgetTimer(id: number): void {
+    clearTimeout(this.timers.get(id));
+    this.timers.delete(id);
+  }
+}
+
+/** Estimates the encoded size of a reply. */
+function bytesOf(reply: WireReply | undefined): number {
+  return REPLY_OVERHEAD_BYTES + (reply === undefined ? 0 : payloadBytes(reply));
+}
+
+function payloadBytes(reply: WireReply): number {
+  switch (reply.$case) {
+    case 'get':
+      return reply.value.value.length;
+    case 'set':
+      return reply.value.oldValue.length;
+    case 'scan':
+      return reply.value.entries.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
+    case 'transaction':
+      return reply.value.told?.length ?? 0;
+    default:
+      return 0;
+  }
+}

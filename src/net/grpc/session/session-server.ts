@@ -1,0 +1,301 @@
+/**
+ * Implements the server end of a Session stream: it reads batches of requests and writes batches of replies, in any
+ * order. Replies that become ready in the same event-loop iteration are sent together. While the client is not reading
+ * replies, no requests are read. The topology is sent first, and again whenever it changes. Large values travel in
+ * pieces (session-uploads.ts, session-replies.ts), so small ones do not wait for them.
+ *
+ * A stopping node announces that in its last message, after the replies to everything that it accepted. The client
+ * therefore knows the outcome of every request, including those still in transit, which are never processed.
+ */
+import { EventEmitter } from 'node:events';
+import type { Http2Session } from 'node:http2';
+import type { Server, ServerDuplexStream } from '@grpc/grpc-js';
+import type { DataPeer } from '../../../actors/ecc/ports.js';
+import { requestTimeout, type RpcServer } from '../../../actors/rpc-server.js';
+import { asDcacheError, DcacheError } from '../../../base/errors.js';
+import { LIMITS } from '../../../base/limits.js';
+import { errorFields, type Logger } from '../../../base/log.js';
+import { type KvRequest, pinning, releaseReply } from '../../../core/store/requests.js';
+import { isStaged } from '../../../core/store/scripts.js';
+import { type AuthContext, NODE_AUTH_CONTEXT } from '../../../service/access.js';
+import type { KvAnswer } from '../../../service/ask.js';
+import { type KvRequest as WireKvRequest, SessionRequest, type SessionResponse } from '../generated/dcache/v1/kv.js';
+import { decodeRequest } from '../service-definition.js';
+import { toGrpcStatus } from '../status.js';
+import { writeError } from './kv-replies.js';
+import { readRequest } from './kv-requests.js';
+import { EMPTY_RESPONSE, SessionReplies } from './session-replies.js';
+import { hasCountedValue, SessionUploads, type SessionUploadsDeps } from './session-uploads.js';
+
+type Call = ServerDuplexStream<Buffer, SessionResponse>;
+
+export interface SessionServerDeps {
+  readonly call: Call;
+  readonly service: RpcServer;
+  readonly queued: SessionUploadsDeps['queued'];
+  /** Where this node accepts forwarding links, if it does. */
+  readonly linkPeer: DataPeer | undefined;
+  readonly authContext: AuthContext;
+  readonly logger: Logger;
+}
+
+/** A request with its metadata. */
+interface Work {
+  readonly id: number;
+  readonly request: KvRequest;
+  readonly forwarded: boolean;
+  readonly timeoutMs: number;
+  readonly startedAtMs: number;
+  /** Releases the memory of the request's value. */
+  readonly release?: () => void;
+}
+
+export class SessionServer {
+  private readonly deps: SessionServerDeps;
+  private readonly replies: SessionReplies;
+  private readonly uploads: SessionUploads;
+  private topologyDue = true;
+  private readonly forgetTopology: () => void;
+  /** Whether the client accepts large values in pieces. */
+  private takesPieces = false;
+  /** The cluster that the client named in its first message; empty for any cluster. */
+  private clusterId = '';
+  private open = 0;
+  /** The scans with values that are in progress, and those queued behind them. */
+  private scans = 0;
+  private readonly waitingScans: Work[] = [];
+  private inputEnded = false;
+  private shuttingDown = false;
+  private closed = false;
+  private asksItself = false;
+
+  /** Serves the call until either end closes it. */
+  constructor(deps: SessionServerDeps) {
+    this.deps = deps;
+    const { call, authContext, service, queued, linkPeer, logger } = deps;
+    this.replies = new SessionReplies(
+      call,
+      () => this.takeTopology(),
+      () => this.onFlushed(),
+      linkPeer && { nodeId: linkPeer.nodeId, address: linkPeer.dataAddress },
+    );
+    this.uploads = new SessionUploads({
+      memory: service.memory,
+      queued,
+      address: authContext.address,
+      check: (request, valueBytes) => service.check(authContext, request, valueBytes),
+      mayReturn: () => service.knownFeatures?.stagedBatches === true,
+      onGrant: (id) => this.replies.addGrant(id),
+      onWhole: ({ id, request, forwarded, timeLeftMs, release }) => {
+        const work = { id, request, forwarded, timeoutMs: timeLeftMs, release };
+        void this.serve({ ...work, startedAtMs: performance.now() });
+      },
+      onRefused: (id, error) => this.refuseUncounted(id, 'set', error, performance.now()),
+    });
+    this.forgetTopology = service.topology.listen(() => {
+      this.topologyDue = true;
+      this.replies.flushLater();
+    });
+    this.replies.flushLater();
+    call.on('data', (bytes: Buffer) => {
+      this.onBatch(bytes);
+      if (this.open > LIMITS.maxRequestsInFlight / 2) call.pause();
+    });
+    call.on('end', () => {
+      this.inputEnded = true;
+      this.maybeEnd();
+    });
+    call.on('cancelled', () => this.close());
+    call.on('error', (error) => {
+      logger.debug(errorFields(error), 'a session broke');
+      this.close();
+    });
+  }
+
+  get authContext(): AuthContext {
+    return this.deps.authContext;
+  }
+
+  /** Whether a client opened this session. Other nodes only forward requests and make none of their own. */
+  get isOfClient(): boolean {
+    return this.asksItself && !this.deps.authContext.isNode;
+  }
+
+  /** Replies to the requests already accepted, accepts no more, and closes the session. */
+  shutDown(): void {
+    this.shuttingDown = true;
+    // Incomplete uploads are definitely not executed, as the final message states.
+    this.uploads.dropAll();
+    this.maybeEnd();
+  }
+
+  /** A malformed batch closes the session, because the requests in it cannot be identified. */
+  private onBatch(bytes: Buffer): void {
+    if (this.closed) return;
+    try {
+      const batch = decodeRequest(SessionRequest, bytes);
+      if (batch.clusterId !== '') this.clusterId = batch.clusterId;
+      this.deps.service.checkCluster(this.clusterId);
+      this.takesPieces ||= batch.takesPieces;
+      for (const id of batch.grants) this.replies.onGranted(id);
+      for (const { id, givenUp } of batch.pieces) if (givenUp) this.forget(id);
+      // Credentials are sent only when a session opens, so close the session when they lapse.
+      if (this.deps.authContext.mustComeAgain) this.shutDown();
+      if (this.shuttingDown) return;
+      for (const request of batch.requests) this.onRequest(request);
+      for (const { id, data, givenUp } of batch.pieces) if (!givenUp) this.uploads.onPiece(id, data);
+    } catch (error) {
+      this.close();
+      this.deps.call.emit('error', toGrpcStatus(error));
+    }
+  }
+
+  private onRequest({ id, request: wire, timeoutMs: askedMs, forwarded, valueBytes }: WireKvRequest): void {
+    const rpc = wire?.$case ?? 'unknown';
+    const startedAtMs = performance.now();
+    const timeoutMs = requestTimeout(askedMs);
+    this.asksItself ||= !forwarded;
+    try {
+      this.deps.service.checkFounded(this.clusterId);
+      if (forwarded && !this.deps.authContext.mayForward)
+        throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster may forward requests');
+      this.deps.authContext.checkConnection(forwarded);
+      const request = readRequest(wire);
+      if (valueBytes > 0) this.uploads.announce(id, request, valueBytes, timeoutMs, forwarded);
+      else if (hasCountedValue(request)) this.uploads.addWhole(id, request, timeoutMs, forwarded);
+      else {
+        // A client that takes pieces is sent a large value straight from the store.
+        const asked = this.takesPieces && request.type === 'get' ? pinning(request) : request;
+        this.maybeServe({ id, request: asked, forwarded, timeoutMs, startedAtMs });
+      }
+    } catch (error) {
+      this.refuseUncounted(id, rpc, asDcacheError(error), startedAtMs);
+    }
+  }
+
+  /** Limits concurrent scans with values, because each page may carry a copy of a large value. */
+  private maybeServe(work: Work): void {
+    if (work.request.type !== 'scan' || !work.request.withValues) void this.serve(work);
+    else if (this.scans < LIMITS.maxScansPerSession) void this.serveScan(work);
+    else this.waitingScans.push(work);
+  }
+
+  private async serveScan(work: Work): Promise<void> {
+    this.scans++;
+    await this.serve(work);
+    this.scans--;
+    const next = this.waitingScans.shift();
+    if (next !== undefined && !this.closed) void this.serveScan(next);
+  }
+
+  /** Never rejects; any failure becomes the reply. */
+  private serve(work: Work): Promise<void> {
+    const { id, request, forwarded, timeoutMs, release } = work;
+    this.open++;
+    return this.deps.service
+      .execute(forwarded ? NODE_AUTH_CONTEXT : this.deps.authContext, request, timeoutMs, forwarded)
+      .then(
+        (reply) => {
+          this.open--;
+          release?.();
+          this.answer(work, reply);
+        },
+        (error: unknown) => {
+          this.open--;
+          release?.();
+          this.refuse(id, asDcacheError(error));
+        },
+      );
+  }
+
+  private answer({ id, request, startedAtMs, timeoutMs }: Work, reply: KvAnswer): void {
+    // An older node cannot receive the result of a program in pieces, and sends no staged batch.
+    const inPieces = this.takesPieces && (reply.type !== 'transaction' || isStaged(request));
+    if (this.closed) releaseReply(reply);
+    else this.replies.add(id, reply, inPieces, Math.max(0, startedAtMs + timeoutMs - performance.now()));
+  }
+
+  /** Counts and rejects a request that never reached the service. */
+  private refuseUncounted(id: number, rpc: string, error: DcacheError, startedAtMs: number): void {
+    this.deps.service.counts.onAnswered(rpc, error.code, startedAtMs);
+    this.refuse(id, error);
+  }
+
+  private refuse(id: number, error: DcacheError): void {
+    if (!this.closed) this.replies.addError(id, writeError(error));
+  }
+
+  private forget(id: number): void {
+    this.uploads.drop(id);
+    this.replies.drop(id);
+  }
+
+  private onFlushed(): void {
+    const { call } = this.deps;
+    if (this.replies.isBlocked) call.pause();
+    const mayReadOn = !this.replies.isBlocked && this.open <= LIMITS.maxRequestsInFlight / 4;
+    if (mayReadOn && call.isPaused()) call.resume();
+    this.maybeEnd();
+  }
+
+  private takeTopology(): SessionResponse['topology'] {
+    if (!this.topologyDue) return undefined;
+    this.topologyDue = false;
+    const topology = this.deps.service.topology.current;
+    return {
+      ...topology,
+      nodes: [...topology.nodes],
+      primaries: [...topology.primaries],
+      lossGenerations: [...topology.lossGenerations],
+    };
+  }
+
+  private maybeEnd(): void {
+    const ending = this.inputEnded || this.shuttingDown;
+    if (this.closed || !ending || this.open + this.waitingScans.length > 0 || !this.replies.isEmpty) return;
+    this.close();
+    const { call } = this.deps;
+    if (this.shuttingDown) call.write({ ...EMPTY_RESPONSE, closing: true });
+    call.end();
+  }
+
+  private close(): void {
+    this.closed = true;
+    this.uploads.dropAll();
+    this.replies.close();
+    this.forgetTopology();
+  }
+}
+
+/**
+ * The flow-control window. With HTTP/2's default of 64 KiB, a window update would be needed every few batches of
+ * replies.
+ */
+export const WINDOW_BYTES = 1024 * 1024;
+
+const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
+
+/**
+ * Widens the flow-control window of each stream. Call it before the server is bound.
+ *
+ * grpc-js honours `grpc-node.flow_control_window` only on the client side (grpc-node, pull request 3058), so a server
+ * accepts 64 KiB per round trip: half a minute for 64 MiB on a busy machine. Until that changes, the option is written
+ * where its server reads its HTTP/2 settings. Those fields are private. If a later version moves them, everything still
+ * works with HTTP/2's default window.
+ */
+export function widenStreamWindows(server: Server): void {
+  const options: unknown = Reflect.get(server, 'commonServerOptions');
+  if (!isObject(options)) return;
+  const settings: unknown = Reflect.get(options, 'settings');
+  Reflect.set(options, 'settings', { ...(isObject(settings) ? settings : {}), initialWindowSize: WINDOW_BYTES });
+}
+
+/** Widens the flow-control window of each connection, which all its streams share. Call it when the server is bound. */
+export function widenConnectionWindows(server: Server): void {
+  const listeners: unknown = Reflect.get(server, 'http2Servers');
+  if (!(listeners instanceof Map)) return;
+  for (const listener of listeners.keys()) {
+    if (!(listener instanceof EventEmitter)) continue;
+    listener.on('session', (session: Http2Session) => session.setLocalWindowSize(WINDOW_BYTES));
+  }
+}

@@ -1,0 +1,148 @@
+/**
+ * Transfers large values on a Session, at either end: it splits outgoing values into pieces and reassembles incoming
+ * ones.
+ *
+ * A value is announced with its request or reply, and sent once the other end has granted it. The values in flight are
+ * sent piece by piece, round-robin. The other end grants only what it has memory for. A large value therefore blocks
+ * neither small requests nor other large values.
+ */
+import { concatBytes } from '../../../base/bytes.js';
+import { DcacheError } from '../../../base/errors.js';
+import { LIMITS } from '../../../base/limits.js';
+import type { PinnedValue } from '../../../core/store/requests.js';
+
+const MIN_PIECE_BYTES = LIMITS.valuePieceBytes / 2;
+
+interface Outgoing {
+  readonly value: PinnedValue;
+  /** The part to continue with, and how much of it has been sent. */
+  part: number;
+  at: number;
+}
+
+export interface OutgoingPiece {
+  readonly id: number;
+  /** A view into the value, or a copy of several small parts. */
+  readonly data: Uint8Array;
+  readonly isLast: boolean;
+}
+
+/** Returns the next bytes of the current part, and moves on. */
+function takeBytes(outgoing: Outgoing, maxBytes: number): Uint8Array {
+  const part = outgoing.value.parts[outgoing.part] ?? new Uint8Array();
+  const data = part.subarray(outgoing.at, outgoing.at + maxBytes);
+  outgoing.at += data.length;
+  if (outgoing.at === part.length) {
+    outgoing.part++;
+    outgoing.at = 0;
+  }
+  return data;
+}
+
+export class OutgoingValues {
+  private readonly announced = new Map<number, PinnedValue>();
+  /** The granted values in the order in which they are served. */
+  private readonly granted = new Map<number, Outgoing>();
+  /** The values whose pieces have all been handed out but may not have been copied yet. */
+  private readonly sent = new Map<number, PinnedValue>();
+
+  get count(): number {
+    return this.announced.size + this.granted.size + this.sent.size;
+  }
+
+  /** Takes ownership of `value`, which must have at least one byte and is released by `drop`. */
+  announce(id: number, value: PinnedValue): void {
+    // A collection may have buckets without fields, and no piece is empty.
+    const parts = value.parts.filter(({ length }) => length > 0);
+    this.announced.set(id, { parts, bytes: value.bytes, release: () => value.release() });
+  }
+
+  /** Records the other end's grant. Has no effect on a dropped value. */
+  grant(id: number): void {
+    const value = this.announced.get(id);
+    if (value === undefined) return;
+    this.announced.delete(id);
+    this.granted.set(id, { value, part: 0, at: 0 });
+  }
+
+  /** Releases a value, whether or not it was sent. */
+  drop(id: number): void {
+    const value = this.announced.get(id) ?? this.granted.get(id)?.value ?? this.sent.get(id);
+    this.announced.delete(id);
+    this.granted.delete(id);
+    this.sent.delete(id);
+    value?.release();
+  }
+
+  dropAll(): void {
+    for (const id of [...this.announced.keys(), ...this.granted.keys(), ...this.sent.keys()]) this.drop(id);
+  }
+
+  /**
+   * Returns the next piece to send, or undefined if there is none. The piece is borrowed until its value is dropped.
+   */
+  next(): OutgoingPiece | undefined {
+    const [first] = this.granted;
+    if (first === undefined) return undefined;
+    const [id, outgoing] = first;
+    const { parts } = outgoing.value;
+    const head = takeBytes(outgoing, LIMITS.valuePieceBytes);
+    const slices = [head];
+    // A collection has a part for each bucket, and a message for each would take far longer than copying them.
+    for (let bytes = head.length; bytes < MIN_PIECE_BYTES && outgoing.part < parts.length;) {
+      const slice = takeBytes(outgoing, LIMITS.valuePieceBytes - bytes);
+      slices.push(slice);
+      bytes += slice.length;
+    }
+    const data = slices.length === 1 ? head : concatBytes(slices);
+    this.granted.delete(id);
+    const isLast = outgoing.part >= parts.length;
+    if (isLast) this.sent.set(id, outgoing.value);
+    else this.granted.set(id, outgoing);
+    return { id, data, isLast };
+  }
+}
+
+interface Incoming {
+  readonly value: Uint8Array;
+  received: number;
+}
+
+export class IncomingValues {
+  private readonly values = new Map<number, Incoming>();
+
+  /** Allocates memory for a value of `bytes` bytes. */
+  expect(id: number, bytes: number): void {
+    this.values.set(id, { value: new Uint8Array(bytes), received: 0 });
+  }
+
+  drop(id: number): void {
+    this.values.delete(id);
+  }
+
+  dropAll(): void {
+    this.values.clear();
+  }
+
+  /**
+   * Copies `data` into the value. Pieces of a dropped value are ignored.
+   * @returns The complete value, which the caller then owns, after its last piece.
+   * @throws DcacheError with INVALID_ARGUMENT if more bytes arrive than were announced.
+   */
+  add(id: number, data: Uint8Array): Uint8Array | undefined {
+    const incoming = this.values.get(id);
+    if (incoming === undefined) return undefined;
+    const { value, received } = incoming;
+    if (data.length === 0 || received + data.length > value.length) {
+      throw new DcacheError(
+        'INVALID_ARGUMENT',
+        `a chunk of ${data.length} bytes does not fit: ${received} of the ${value.length} announced bytes have arrived`,
+      );
+    }
+    value.set(data, received);
+    incoming.received += data.length;
+    if (incoming.received < value.length) return undefined;
+    this.values.delete(id);
+    return value;
+  }
+}

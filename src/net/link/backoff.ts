@@ -1,0 +1,77 @@
+/** This module paces reconnects and retries. */
+import type { Scheduler } from '../../base/scheduling/scheduler.js';
+
+export interface BackoffRange {
+  readonly firstPauseMs: number;
+  readonly longestPauseMs: number;
+}
+
+/** A delay that doubles with each use. */
+export class Backoff {
+  protected readonly range: BackoffRange;
+  /** The delay that `next` will return. */
+  delayMs: number;
+
+  constructor(range: BackoffRange) {
+    this.range = range;
+    this.delayMs = range.firstPauseMs;
+  }
+
+  get isAtLongest(): boolean {
+    return this.delayMs >= this.range.longestPauseMs;
+  }
+
+  next(): number {
+    const { delayMs } = this;
+    this.delayMs = Math.min(this.range.longestPauseMs, 2 * delayMs);
+    return delayMs;
+  }
+
+  reset(): void {
+    this.delayMs = this.range.firstPauseMs;
+  }
+}
+
+/** Redials a link that should always be up. Links that are opened on demand use a LinkPool instead. */
+export class Reconnector extends Backoff {
+  private readonly scheduler: Scheduler;
+  private readonly dial: () => void;
+  /** Set while a reconnect is scheduled. */
+  private cancelTimer: (() => void) | undefined;
+  /** The last peer incarnation that cut the backoff short, and when that happened. */
+  private lastSeen: { readonly incarnation: number; readonly atMs: number } | undefined;
+
+  constructor(range: BackoffRange, scheduler: Scheduler, dial: () => void) {
+    super(range);
+    this.scheduler = scheduler;
+    this.dial = dial;
+  }
+
+  /** Dials after the next delay, which jitter scales by a factor of 0.5 to 1.5. */
+  schedule(): void {
+    this.cancelTimer = this.scheduler.after(this.next() * (0.5 + Math.random()), () => this.dialNow());
+  }
+
+  /**
+   * Ends the backoff because the peer has connected to this node and so must be reachable. This happens at most once per
+   * longest delay for each incarnation; otherwise two ends whose links break immediately would keep triggering each other.
+   */
+  onPeerSeen(incarnation: number): void {
+    const { lastSeen } = this;
+    const atMs = this.scheduler.nowMs();
+    if (lastSeen?.incarnation === incarnation && atMs - lastSeen.atMs < this.range.longestPauseMs) return;
+    this.lastSeen = { incarnation, atMs };
+    this.reset();
+    if (this.cancelTimer !== undefined) this.dialNow();
+  }
+
+  cancel(): void {
+    this.cancelTimer?.();
+    this.cancelTimer = undefined;
+  }
+
+  private dialNow(): void {
+    this.cancel();
+    this.dial();
+  }
+}

@@ -1,0 +1,421 @@
+/**
+ * This module implements a link: one TCP connection that carries frames in both directions, for both the dialing and
+ * the accepting end. It performs the handshake, schedules batches, bounds the backlog, and detects a peer that has
+ * silently disappeared, which takes the kernel minutes to report. A LinkProtocol gives the frames their meaning.
+ *
+ * The dialing end reads large payloads directly into their final memory. Nodes therefore dial the data links on which
+ * they receive.
+ *
+ * Frames are queued here rather than in the socket, which gets a few at a time. A ping can thus overtake queued frames,
+ * and the socket's continuing to accept them is a sign of life while the peer has nothing to send.
+ */
+import type { OnReadOpts, Socket } from 'node:net';
+import { TLSSocket } from 'node:tls';
+import { parseAddress } from '../../base/address.js';
+import { gathering } from '../../base/scheduling/flush-policy.js';
+import { type Scheduler, untilNext } from '../../base/scheduling/scheduler.js';
+import type { Dialer } from '../security/dialer.js';
+import { deferredFlush } from './deferred-flush.js';
+import { emptyFrame, type Frame, LinkFault, unexpectedFrame } from './frame.js';
+import type { FrameCollector } from './frame-collector.js';
+import { FrameReader } from './frame-reader.js';
+import { type Introduction, type Refusal, readRefusal, refusalFrame } from './handshake.js';
+import { lookupHost } from './host-names.js';
+import { readSocket } from './socket-reads.js';
+
+/** The approximate number of frame bytes handed to the socket at a time. */
+export const SOCKET_SHARE_BYTES = 1024 * 1024;
+/**
+ * The approximate number of bytes read per event-loop iteration. While more data is available, libuv reads a socket up
+ * to 32 times, which takes a hundred milliseconds when resync segments arrive. Timers and requests would have to wait
+ * for all of them.
+ */
+const ITERATION_BYTES = 256 * 1024;
+/** The time after which a connection that is closing with a final frame is closed without it. */
+const CLOSE_TIMEOUT_MS = 1_000;
+/** The number of keepalive intervals without a sign of life after which the peer counts as gone. */
+const MAX_SILENT_PULSES = 3;
+/** The keepalive intervals without input after which a ping or its reply is overdue. */
+const QUIET_PULSES = 1.25;
+
+const PING = emptyFrame('ping');
+const PONG = emptyFrame('pong');
+
+export interface LinkLimits {
+  /** The size above which a received payload is a fault. */
+  readonly maxPayloadBytes: number;
+  /** The size at which a batch is sent without waiting for more. */
+  readonly batchBytes: number;
+  /** The backlog above which the peer counts as too slow, and the link is dropped. */
+  readonly maxBacklogBytes: number;
+  /** Whether batches wait for the end of the event-loop iteration even on an idle thread (flush-policy.ts). */
+  readonly awaitsIteration?: boolean;
+}
+
+/** One end of one kind of link. */
+export interface LinkProtocol {
+  readonly limits: LinkLimits;
+  /** Called at the dialing end with the peer's accepted handshake. */
+  onEstablished?(response: Uint8Array): void;
+  /**
+   * Receives the frames that arrived together after the handshake. It may throw LinkFault and may close the link.
+   * Returns true if their payloads are no longer referenced.
+   */
+  onFrames(frames: readonly Frame[]): boolean;
+  /** Sends what has been batched, if anything. It may also be called after the link has closed. */
+  flush?(): void;
+  /** Called once when the link closes for any reason, and never from within one of its methods. */
+  onClosed(end: LinkEnd): void;
+}
+
+/** Describes how a link closed, or why it could not be established. */
+export interface LinkEnd {
+  /** `refused` means that either end refused the link, and `fault` that an established link was dropped. */
+  readonly type: 'refused' | 'not-made' | 'fault' | 'ended';
+  /** A human-readable reason. */
+  readonly cause: string;
+  readonly fault: LinkFault | undefined;
+}
+
+export interface LinkTimings {
+  /** The interval at which one end pings the other and both check for signs of life. */
+  readonly keepaliveMs: number;
+  /** The timeout from the start of a connection to its handshake. */
+  readonly greetingMs: number;
+}
+
+interface LinkOptions {
+  readonly timings: LinkTimings;
+  readonly scheduler: Scheduler;
+  /** Called as soon as either end refuses the link. */
+  onRefused?(refusal: Refusal): void;
+}
+
+export interface DialOptions extends LinkOptions {
+  readonly introduction: Introduction;
+  readonly dialer: Pick<Dialer, 'connect'>;
+}
+
+export interface AcceptOptions extends LinkOptions {
+  readonly socket: Socket;
+  readonly maxHandshakeBytes: number;
+  /** The response to a peer that uses another version of the frame format. */
+  readonly versionRefusal?: Refusal;
+  /** Receives the first frame, and must admit, refuse or close the link, now or later. It may throw LinkFault. */
+  onHandshake(frame: Frame): void;
+  /** Called if the link closes before it has been admitted. */
+  onClosed?(end: LinkEnd): void;
+}
+
+interface WaitingFrame {
+  readonly bytes: Uint8Array;
+  readonly onLeft: (() => void) | undefined;
+}
+
+export class Link {
+  private readonly socket: Socket;
+  private readonly dialed: DialOptions | undefined;
+  private readonly accepted: AcceptOptions | undefined;
+  private readonly timings: LinkTimings;
+  private readonly scheduler: Scheduler;
+  private readonly reader = new FrameReader(0);
+  /** Undefined at the accepting end until the link is admitted. */
+  private protocol: LinkProtocol | undefined;
+  private phase: 'handshake' | 'admitting' | 'established' = 'handshake';
+  private batchBytes = Infinity;
+  private maxBacklogBytes = Infinity;
+  private flushLater: () => void = () => undefined;
+  private refusal: Refusal | undefined;
+  /** The frames queued for the socket. */
+  private waiting: WaitingFrame[] = [];
+  private waitingBytes = 0;
+  private open = true;
+  private fault: LinkFault | undefined;
+  private cause = 'the peer closed it';
+  /** The bytes read since the socket was last drained or had to yield to the next event-loop iteration. */
+  private readBytes = 0;
+  /** The signs of life since the last keepalive. */
+  private activityCount = 0;
+  private silentPulses = 0;
+  private lastReadMs = -Infinity;
+  private cancelTimer: () => void;
+
+  /** Connects and sends the handshake. The dialing end pings, and the other end responds. */
+  static dial(options: DialOptions, protocol: LinkProtocol): Link {
+    const link = new Link(options);
+    // Frames may follow the peer's handshake in the same read, so the protocol's limit applies from the start.
+    link.use(protocol);
+    link.send(options.introduction.greeting);
+    return link;
+  }
+
+  /** Takes over an accepted socket and waits for its handshake. */
+  static accept(options: AcceptOptions): Link {
+    return new Link(options);
+  }
+
+  private constructor(options: DialOptions | AcceptOptions) {
+    const { timings, scheduler } = options;
+    this.timings = timings;
+    this.scheduler = scheduler;
+    this.cancelTimer = scheduler.after(timings.greetingMs, () => {
+      this.fail(new LinkFault('silent', `no handshake within ${timings.greetingMs} ms`));
+    });
+    if ('socket' in options) {
+      this.accepted = options;
+      this.socket = options.socket;
+      this.reader.maxPayloadBytes = options.maxHandshakeBytes;
+      readSocket(this.socket, { onBytes: this.onRead, onInbox: this.onRead });
+    } else {
+      this.dialed = options;
+      // An invalid address fails like an unreachable one.
+      const address = parseAddress(options.introduction.address) ?? { host: '', port: 0 };
+      this.socket = options.dialer.connect({ ...address, onread: this.reading(), lookup: lookupHost });
+    }
+    this.socket.setNoDelay(true);
+    this.socket.on('drain', () => {
+      this.activityCount++;
+      this.feed();
+    });
+    // Every error is followed by 'close', which reports it.
+    this.socket.on('error', (error) => {
+      if (this.open) this.cause = error.message;
+    });
+    this.socket.on('close', () => this.onSocketClosed());
+  }
+
+  /** Whether frames can still be sent and received. */
+  get isOpen(): boolean {
+    return this.open;
+  }
+
+  /** The frame bytes that the operating system has not accepted yet. */
+  get backlogBytes(): number {
+    return this.waitingBytes + this.socket.writableLength;
+  }
+
+  /** Whether the handshake has completed, even if the link has closed since. */
+  get wasEstablished(): boolean {
+    return this.phase === 'established';
+  }
+
+  get isReady(): boolean {
+    return this.open && this.phase === 'established';
+  }
+
+  /** Completes the handshake at the accepting end, and directs all further events to `protocol`. */
+  admit(response: Uint8Array, protocol: LinkProtocol): void {
+    this.use(protocol);
+    this.send(response);
+    this.establish();
+  }
+
+  /** Tells the peer why its handshake is refused, then closes. */
+  refuse(refusal: Refusal): void {
+    this.noteRefusal(refusal);
+    this.closeWith(refusalFrame(refusal));
+  }
+
+  /**
+   * Has the protocol's `flush` called: immediately if its batch of `bytes` is full, and otherwise once for everything
+   * that this event-loop iteration adds. During the handshake, batches wait for it.
+   */
+  onBatched(bytes = 0): void {
+    if (this.phase !== 'established') return;
+    if (bytes >= this.batchBytes) this.protocol?.flush?.();
+    else this.flushLater();
+  }
+
+  /** Sends the contents of a batch as one frame, unless it is empty. */
+  sendBatch(batch: FrameCollector, onLeft?: () => void): void {
+    if (batch.bytes > 0) this.send(batch.take(), onLeft);
+  }
+
+  /**
+   * Sends a frame and takes ownership of it. It does nothing once the connection is closed.
+   * @param onLeft Called when the bytes are no longer needed. It is not called for frames that are still queued when
+   *   the connection closes.
+   */
+  send(bytes: Uint8Array, onLeft?: () => void): void {
+    if (!this.open) return;
+    if (this.waiting.length === 0 && this.socket.writableLength < SOCKET_SHARE_BYTES) {
+      return void this.socket.write(bytes, onLeft);
+    }
+    this.waiting.push({ bytes, onLeft });
+    this.waitingBytes += bytes.length;
+    this.feed();
+    const { backlogBytes } = this;
+    if (backlogBytes > this.maxBacklogBytes)
+      this.fail(new LinkFault('backlog', `the backlog reached ${backlogBytes} bytes`));
+  }
+
+  /** Sends `frame` and nothing else, then closes. */
+  closeWith(frame: Uint8Array, fault?: LinkFault): void {
+    if (!this.open) return;
+    this.end(fault);
+    this.socket.end(frame);
+    this.cancelTimer = this.scheduler.after(CLOSE_TIMEOUT_MS, () => this.socket.destroy());
+  }
+
+  /** Closes immediately and drops queued frames. */
+  close(): void {
+    if (!this.open) return;
+    this.end(undefined);
+    this.socket.destroy();
+  }
+
+  /** Closes immediately, in a way that the peer notices immediately. */
+  fail(fault: LinkFault): void {
+    if (!this.open) return;
+    this.end(fault);
+    // A reset would wait indefinitely for a pending connection, and TLS sockets have none.
+    if (this.socket.connecting || this.socket instanceof TLSSocket) this.socket.destroy();
+    else this.socket.resetAndDestroy();
+  }
+
+  private use(protocol: LinkProtocol): void {
+    const { maxPayloadBytes, batchBytes, maxBacklogBytes, awaitsIteration = false } = protocol.limits;
+    this.protocol = protocol;
+    this.reader.maxPayloadBytes = maxPayloadBytes;
+    this.batchBytes = batchBytes;
+    this.maxBacklogBytes = maxBacklogBytes;
+    this.flushLater = deferredFlush(
+      (task) => (awaitsIteration ? this.scheduler.nextIteration(task) : this.scheduler.whenGathered(task)),
+      () => protocol.flush?.(),
+    );
+  }
+
+  private noteRefusal(refusal: Refusal): void {
+    this.refusal = refusal;
+    (this.dialed ?? this.accepted)?.onRefused?.(refusal);
+  }
+
+  private establish(): void {
+    this.phase = 'established';
+    this.cancelTimer();
+    this.scheduleKeepalive();
+    this.protocol?.flush?.();
+  }
+
+  private end(fault: LinkFault | undefined): void {
+    this.open = false;
+    this.fault = fault;
+    this.waiting = [];
+    this.waitingBytes = 0;
+    this.cancelTimer();
+  }
+
+  private feed(): void {
+    const { socket, waiting } = this;
+    let given = 0;
+    for (; given < waiting.length && socket.writableLength < SOCKET_SHARE_BYTES; given++) {
+      const frame = waiting[given];
+      if (frame === undefined) break;
+      this.waitingBytes -= frame.bytes.length;
+      socket.write(frame.bytes, frame.onLeft);
+    }
+    if (given > 0) waiting.splice(0, given);
+  }
+
+  private reading(): OnReadOpts {
+    const { reader } = this;
+    let freeSpace = 0;
+    return {
+      buffer: () => {
+        const memory = reader.freeSpace();
+        freeSpace = memory.length;
+        return memory;
+      },
+      callback: (count) => {
+        const isEmpty = count < freeSpace;
+        gathering.read(this.onRead, count);
+        this.readBytes = isEmpty ? 0 : this.readBytes + count;
+        if (this.readBytes < ITERATION_BYTES) return true;
+        this.readBytes = 0;
+        this.scheduler.nextIteration(() => this.socket.resume());
+        return false;
+      },
+    };
+  }
+
+  /** @param read The bytes, valid up to `count`, or the number of bytes that were read into the reader's own memory. */
+  private readonly onRead = (read: Uint8Array | number, count?: number): void => {
+    if (!this.open) return;
+    this.activityCount++;
+    this.lastReadMs = this.scheduler.nowMs();
+    try {
+      const all = typeof read === 'number' ? this.reader.onRead(read) : this.reader.take(read, count);
+      const frames = all.filter((frame) => !this.tryHandle(frame));
+      if (frames.length > 0 && this.open && this.protocol?.onFrames(frames) === true) this.reader.reuse();
+    } catch (error) {
+      if (!(error instanceof LinkFault)) throw error;
+      const refusal = error.reason === 'version' ? this.accepted?.versionRefusal : undefined;
+      if (refusal === undefined) this.fail(error);
+      else this.closeWith(refusalFrame(refusal), error);
+    }
+  };
+
+  /** Handles keepalives, refusals and handshakes. Returns false for a frame that belongs to the protocol. */
+  private tryHandle(frame: Frame): boolean {
+    const { type } = frame;
+    if (type === 'pong' || !this.open) return true;
+    if (type === 'ping') {
+      // If the socket has a backlog, that is a sign of life as soon as the peer reads it.
+      if (this.socket.writableLength === 0) this.socket.write(PONG);
+    } else if (type === 'refusal') {
+      this.noteRefusal(readRefusal(frame.payload));
+      this.close();
+    } else if (this.phase === 'established') return false;
+    else this.onHandshake(frame);
+    return true;
+  }
+
+  private onHandshake(frame: Frame): void {
+    if (this.accepted !== undefined && this.phase === 'handshake') {
+      this.phase = 'admitting';
+      return this.accepted.onHandshake(frame);
+    }
+    const introduction = this.dialed?.introduction;
+    if (frame.type !== introduction?.type) throw unexpectedFrame(frame.type);
+    const refusal = introduction.refuse?.(frame.payload);
+    if (refusal !== undefined) return this.refuse(refusal);
+    this.establish();
+    this.protocol?.onEstablished?.(frame.payload);
+  }
+
+  /** Whether the link is established and no keepalive is overdue. It turns false long before a silent link is closed. */
+  get isResponsive(): boolean {
+    return this.isReady && this.scheduler.nowMs() - this.lastReadMs <= QUIET_PULSES * this.timings.keepaliveMs;
+  }
+
+  private scheduleKeepalive(): void {
+    const delayMs = untilNext(this.timings.keepaliveMs, this.scheduler.nowMs());
+    this.cancelTimer = this.scheduler.after(delayMs, () => this.onKeepalive());
+  }
+
+  /**
+   * Counts keepalives rather than time, so that after a stall of this thread, data that arrived meanwhile is read
+   * before the next keepalive.
+   */
+  private onKeepalive(): void {
+    this.silentPulses = this.activityCount > 0 ? 0 : this.silentPulses + 1;
+    this.activityCount = 0;
+    if (this.silentPulses > MAX_SILENT_PULSES) {
+      this.fail(new LinkFault('silent', `nothing was received for ${this.silentPulses * this.timings.keepaliveMs} ms`));
+      return;
+    }
+    if (this.dialed !== undefined) this.socket.write(PING);
+    this.scheduleKeepalive();
+  }
+
+  private onSocketClosed(): void {
+    if (this.open) this.end(undefined);
+    this.cancelTimer();
+    const { fault, refusal } = this;
+    const cause = refusal?.message ?? fault?.message ?? this.cause;
+    let type: LinkEnd['type'] = fault === undefined ? 'ended' : 'fault';
+    if (refusal !== undefined) type = 'refused';
+    else if (!this.wasEstablished) type = 'not-made';
+    (this.protocol ?? this.accepted)?.onClosed?.({ type, cause, fault });
+  }
+}

@@ -1,0 +1,39 @@
+/**
+ * This module determines the outcome of a request on a Session that ends without a reply. The request is definitely not
+ * done (UNREACHABLE, CANCELLED) until the node may have received all of it (`mayHaveApplied`). From then on, the
+ * outcome of a write is unknown.
+ */
+import { DcacheError } from '../../base/errors.js';
+import { isWrite, type KvRequest } from '../../core/store/requests.js';
+
+export interface Exposable {
+  readonly request: KvRequest;
+  readonly mayHaveApplied: boolean;
+}
+
+export function brokenError({ request, mayHaveApplied }: Exposable, reason: string): DcacheError {
+  if (mayHaveApplied && isWrite(request)) {
+    return new DcacheError(
+      'OUTCOME_UNKNOWN',
+      `${reason} while the write was in flight; it may or may not have been applied`,
+    );
+  }
+  return new DcacheError('UNREACHABLE', reason);
+}
+
+export function timeoutError({ request, mayHaveApplied }: Exposable, address: string, timeoutMs: number): DcacheError {
+  const waited = `${address} did not reply within ${timeoutMs} ms`;
+  if (!mayHaveApplied) return new DcacheError('UNREACHABLE', waited);
+  const outcome = isWrite(request) ? 'the write may or may not have been applied' : 'nothing was changed';
+  return new DcacheError('DEADLINE_EXCEEDED', `${waited}; ${outcome}`);
+}
+
+export function abortError({ request, mayHaveApplied }: Exposable): DcacheError {
+  if (mayHaveApplied && isWrite(request)) {
+    return new DcacheError(
+      'OUTCOME_UNKNOWN',
+      'aborted while the write was in flight; it may or may not have been applied',
+    );
+  }
+  return new DcacheError('CANCELLED', 'aborted before anything was changed');
+}

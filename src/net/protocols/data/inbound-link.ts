@@ -1,0 +1,142 @@
+/**
+ * This module is the link on which this node receives from one peer. This node dials the connection, and redials with a
+ * growing backoff whenever it closes. The receiver dials because only a dialed socket can read into reusable memory
+ * (link/link.ts).
+ *
+ * Replies travel on the connection of the node that receives them. A peer that has just returned can send nothing to
+ * this node until this end reconnects, and everything that waits for its commits waits for that too. The peer's
+ * handshake therefore cuts the backoff short (`resetBackoff`).
+ */
+import type { DataLinkHandler, DataPeer } from '../../../actors/ecc/ports.js';
+import { parseAddress } from '../../../base/address.js';
+import type { BufferPool } from '../../../base/buffer-pool.js';
+import type { Scheduler } from '../../../base/scheduling/scheduler.js';
+import type { GroupMember } from '../../../core/cluster/map/cluster-map.js';
+import { isKept, type DataMessage } from '../../../core/replication/messages.js';
+import { Reconnector, type BackoffRange } from '../../link/backoff.js';
+import { type Frame, unexpectedFrame } from '../../link/frame.js';
+import { readHandshake, type LinkSelf, nodeIntroduction, type Refusal } from '../../link/handshake.js';
+import { type LinkTimings, Link, type LinkProtocol, type LinkLimits, type LinkEnd } from '../../link/link.js';
+import type { Dialer } from '../../security/dialer.js';
+import type { LinkRecord } from './link-record.js';
+import { MAX_PAYLOAD_BYTES, messagesIn } from './message-frames.js';
+
+export type DataLinkTimings = LinkTimings & BackoffRange;
+
+const INBOUND_LIMITS: LinkLimits = { maxPayloadBytes: MAX_PAYLOAD_BYTES, batchBytes: 0, maxBacklogBytes: 0 };
+
+/** The dependencies that all links of a node share. */
+export interface LinkDeps {
+  readonly self: LinkSelf;
+  readonly clusterVersion: () => number;
+  readonly handler: DataLinkHandler;
+  readonly scheduler: Scheduler;
+  readonly timings: DataLinkTimings;
+  readonly record: LinkRecord;
+  readonly buffers: BufferPool;
+  readonly dialer: Dialer;
+  /** The handler for forwarding links, or undefined if none are accepted. */
+  readonly onForwarding: OnForwarding | undefined;
+}
+
+/**
+ * Takes over a connection on which `from` will forward its clients' requests. Returns undefined if none is accepted
+ * now.
+ */
+export type OnForwarding = (link: Link, from: GroupMember) => LinkProtocol | undefined;
+
+export class InboundLink implements LinkProtocol {
+  readonly limits = INBOUND_LIMITS;
+  readonly peer: DataPeer;
+  private readonly deps: LinkDeps;
+  private readonly reconnector: Reconnector;
+  private link: Link | undefined;
+  /** The incarnation that completed the handshake on `link`, and when it did. */
+  private greeted: { readonly member: GroupMember; readonly sinceMs: number } | undefined;
+  /** The reason for the last refusal. It is reported once, regardless of the number of retries. */
+  private refusal = '';
+  private closed = false;
+  private silent = false;
+
+  constructor(peer: DataPeer, deps: LinkDeps) {
+    const { nodeId, dataAddress: address } = peer;
+    this.peer = peer;
+    this.deps = deps;
+    this.reconnector = new Reconnector(deps.timings, deps.scheduler, () => this.dial());
+    if (parseAddress(address) !== undefined) this.dial();
+    else deps.record.warn(nodeId, { peer: nodeId, address }, 'a data address is not host:port');
+  }
+
+  get isResponsive(): boolean {
+    return this.link?.isResponsive === true;
+  }
+
+  resetBackoff({ incarnation }: GroupMember): void {
+    if (this.link?.isReady !== true) this.reconnector.onPeerSeen(incarnation);
+  }
+
+  /**
+   * Closes the link; nothing that arrives afterwards is delivered. The handler is notified if the connection was
+   * established, unless `silently` is set.
+   */
+  close(silently = false): void {
+    this.closed = true;
+    this.silent = silently;
+    this.reconnector.cancel();
+    this.link?.close();
+  }
+
+  onEstablished(response: Uint8Array): void {
+    const { scheduler, handler, record } = this.deps;
+    const { nodeId, incarnation } = readHandshake(response);
+    this.greeted = { member: { nodeId, incarnation }, sinceMs: scheduler.nowMs() };
+    this.refusal = '';
+    record.logger.info({ peer: nodeId, incarnation }, 'data link connected');
+    handler.onIncoming(this.greeted.member);
+  }
+
+  onFrames(frames: readonly Frame[]): boolean {
+    let messages: readonly DataMessage[] = [];
+    const { handler, record } = this.deps;
+    for (const { type, payload } of frames) {
+      if (type !== 'messages') throw unexpectedFrame(type);
+      record.received.bytes.add(payload.length);
+      messages = messages.length === 0 ? messagesIn(payload) : messages.concat(messagesIn(payload));
+    }
+    if (this.greeted === undefined || messages.length === 0) return true;
+    record.received.messages.add(messages.length);
+    handler.onMessages(this.greeted.member, messages);
+    return !messages.some(isKept);
+  }
+
+  onClosed({ fault, cause }: LinkEnd): void {
+    const { greeted, deps, peer } = this;
+    const { record, scheduler, timings } = deps;
+    this.greeted = undefined;
+    if (fault !== undefined) record.noteFault(peer.nodeId, fault);
+    if (greeted === undefined) record.logger.debug({ peer: peer.nodeId, cause }, 'data link cannot be established');
+    else {
+      record.logger.info({ peer: peer.nodeId, cause }, 'data link disconnected');
+      // A link that breaks right after its handshake keeps its backoff.
+      if (scheduler.nowMs() - greeted.sinceMs >= timings.longestPauseMs) this.reconnector.reset();
+    }
+    if (!this.closed) this.reconnector.schedule();
+    if (greeted !== undefined && !this.silent) deps.handler.onIncoming(greeted.member);
+  }
+
+  private dial(): void {
+    const introduction = nodeIntroduction('greeting', this.deps.self, this.peer);
+    this.link = Link.dial({ ...this.deps, introduction, onRefused: (refusal) => this.noteRefusal(refusal) }, this);
+  }
+
+  private noteRefusal({ reason, message }: Refusal): void {
+    const { record } = this.deps;
+    record.countRefusal(reason);
+    if (message === this.refusal) return;
+    this.refusal = message;
+    const fields = { peer: this.peer.nodeId, reason, refusal: message };
+    // The error ends once the cluster has been founded.
+    if (reason === 'not-founded') record.logger.debug(fields, 'a data link was refused');
+    else record.logger.warn(fields, 'a data link was refused');
+  }
+}

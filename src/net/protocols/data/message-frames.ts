@@ -1,0 +1,65 @@
+/**
+ * This module encodes data messages into frames. The messages of one event-loop iteration go in one frame, or in a few
+ * if they are large.
+ */
+import { type BufferPool, withoutRecycling } from '../../../base/buffer-pool.js';
+import { ByteWriter } from '../../../base/byte-writer.js';
+import { LIMITS } from '../../../base/limits.js';
+import { decodeMessageBatch, encodeMessageBatch } from '../../../core/replication/codecs/batch-codec.js';
+import { dataMessageBytes } from '../../../core/replication/codecs/message-codec.js';
+import type { DataMessage } from '../../../core/replication/messages.js';
+import { FRAME_HEADER_BYTES, PAYLOAD_UNIT_BYTES, sealFrame, readPayload } from '../../link/frame.js';
+
+/** The space for the message count and padding. */
+const FRAMING_BYTES = 16;
+/** The maximum payload of a message frame. */
+export const MAX_PAYLOAD_BYTES = LIMITS.maxDataMessageBytes + FRAMING_BYTES;
+
+/** The options for writing frames. */
+export interface Framing {
+  /** The pool that frames are allocated from and may be returned to. */
+  readonly buffers: BufferPool;
+  /** See `encodeMessageBatch`. */
+  readonly joinsPartitions: boolean;
+}
+
+/**
+ * Yields frames with copies of the messages' contents. Each frame has at most maxDataFrameBytes, or a single message.
+ */
+export function* framesOf(
+  messages: readonly DataMessage[],
+  framing: Framing = { buffers: withoutRecycling(), joinsPartitions: true },
+): IterableIterator<Uint8Array<ArrayBuffer>> {
+  let first = 0;
+  let bytes = 0;
+  for (const [at, message] of messages.entries()) {
+    const sizeBytes = dataMessageBytes(message);
+    if (at > first && bytes + sizeBytes > LIMITS.maxDataFrameBytes) {
+      yield frameOf(messages.slice(first, at), bytes, framing);
+      [first, bytes] = [at, 0];
+    }
+    bytes += sizeBytes;
+  }
+  if (first < messages.length) yield frameOf(messages.slice(first), bytes, framing);
+}
+
+/** @param sizeBytes The total size of the messages, at most maxDataFrameBytes unless there is only one. */
+export function frameOf(
+  messages: readonly DataMessage[],
+  sizeBytes: number,
+  { buffers, joinsPartitions }: Framing,
+): Uint8Array<ArrayBuffer> {
+  const writer = new ByteWriter(buffers.take(FRAME_HEADER_BYTES + FRAMING_BYTES + sizeBytes));
+  encodeMessageBatch(writer.skip(FRAME_HEADER_BYTES), messages, joinsPartitions);
+  const frame = writer.align(PAYLOAD_UNIT_BYTES).finishView();
+  sealFrame('messages', frame);
+  return frame;
+}
+
+/**
+ * Decodes the messages of a frame. Their byte strings are views of `payload` and are valid as long as it is. Throws
+ * LinkFault on invalid input.
+ */
+export function messagesIn(payload: Uint8Array): DataMessage[] {
+  return readPayload(payload, decodeMessageBatch);
+}

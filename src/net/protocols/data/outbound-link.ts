@@ -1,0 +1,97 @@
+/**
+ * This module is the link on which this node sends to one peer, over a connection that the peer has dialed. All messages
+ * of one event-loop iteration travel in one frame, or in a few if they are large. Bulk messages, whose bytes are
+ * borrowed, are written immediately in their own frames.
+ */
+import { assert } from '../../../base/assert.js';
+import { USUAL_BUFFER_LIMITS } from '../../../base/buffer-pool.js';
+import { featuresOf } from '../../../base/features.js';
+import { LIMITS } from '../../../base/limits.js';
+import type { GroupMember } from '../../../core/cluster/map/cluster-map.js';
+import { dataMessageBytes } from '../../../core/replication/codecs/message-codec.js';
+import { type DataMessage, isBulk } from '../../../core/replication/messages.js';
+import { LinkFault } from '../../link/frame.js';
+import { MAX_HANDSHAKE_BYTES } from '../../link/handshake.js';
+import type { Link, LinkProtocol, LinkLimits, LinkEnd } from '../../link/link.js';
+import type { LinkDeps } from './inbound-link.js';
+import { frameOf, framesOf } from './message-frames.js';
+
+const OUTBOUND_LIMITS: LinkLimits = {
+  maxPayloadBytes: MAX_HANDSHAKE_BYTES,
+  // The receiver handles a frame in one piece.
+  batchBytes: 128 * 1024,
+  maxBacklogBytes: LIMITS.maxLinkBacklogBytes,
+};
+
+export class OutboundLink implements LinkProtocol {
+  readonly limits = OUTBOUND_LIMITS;
+  readonly link: Link;
+  readonly to: GroupMember;
+  readonly onClosed: (end: LinkEnd) => void;
+  private readonly deps: LinkDeps;
+  private outbox: DataMessage[] = [];
+  private outboxBytes = 0;
+  /** The cluster version for which `joinsPartitions` was looked up. Caching it keeps the lookup off the write path. */
+  private framedForVersion = 0;
+  private joinsPartitions = false;
+
+  constructor(link: Link, to: GroupMember, deps: LinkDeps, onClosed: (end: LinkEnd) => void) {
+    this.link = link;
+    this.to = to;
+    this.deps = deps;
+    this.onClosed = onClosed;
+  }
+
+  get backlogBytes(): number {
+    return this.link.isOpen ? this.outboxBytes + this.link.backlogBytes : 0;
+  }
+
+  send(message: DataMessage): void {
+    if (!this.link.isOpen) return;
+    const sizeBytes = dataMessageBytes(message);
+    assert(sizeBytes <= LIMITS.maxDataMessageBytes, 'a data message fits its bound');
+    if (isBulk(message)) {
+      this.flush();
+      this.transmit([message], sizeBytes);
+      return;
+    }
+    // A log may drop an entry, and give its buffer back, before the outbox is encoded.
+    if (this.outbox.push(message) === 1) this.deps.buffers.pause();
+    this.outboxBytes += sizeBytes;
+    this.link.onBatched(this.outboxBytes);
+  }
+
+  onFrames(): boolean {
+    throw new LinkFault('malformed', 'a data link is unidirectional');
+  }
+
+  flush(): void {
+    const { outbox, outboxBytes } = this;
+    if (outbox.length === 0) return;
+    this.outbox = [];
+    this.outboxBytes = 0;
+    this.transmit(outbox, outboxBytes);
+    this.deps.buffers.resume();
+  }
+
+  private transmit(messages: readonly DataMessage[], sizeBytes: number): void {
+    if (!this.link.isOpen) return;
+    const { buffers, record, clusterVersion } = this.deps;
+    const version = clusterVersion();
+    if (version !== this.framedForVersion) {
+      this.framedForVersion = version;
+      this.joinsPartitions = featuresOf(version).batchedAppends;
+    }
+    const framing = { buffers, joinsPartitions: this.joinsPartitions };
+    record.sent.messages.add(messages.length);
+    if (sizeBytes < USUAL_BUFFER_LIMITS.smallestBytes) {
+      const frame = frameOf(messages, sizeBytes, framing);
+      record.sent.bytes.add(frame.length);
+      return this.link.send(frame);
+    }
+    for (const frame of framesOf(messages, framing)) {
+      record.sent.bytes.add(frame.length);
+      this.link.send(frame, () => buffers.giveBack(frame));
+    }
+  }
+}

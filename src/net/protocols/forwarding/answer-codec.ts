@@ -1,0 +1,318 @@
+/**
+ * This module encodes the replies on a forwarding link as the payload of a frame. See also request-codec.ts.
+ *
+ *   answers := (id(varint) kind(1 byte) fields)* 0 padding
+ */
+import { assertNever } from '../../../base/assert.js';
+import { MalformedBytes, type ByteReader } from '../../../base/byte-reader.js';
+import type { ByteWriter } from '../../../base/byte-writer.js';
+import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
+import { DcacheError, isErrorCode } from '../../../base/errors.js';
+import { readText } from '../../../core/cluster/field-codec.js';
+import { type Collection, collectionNumber, COLLECTIONS } from '../../../core/store/collection.js';
+import { DATABASES } from '../../../core/store/databases.js';
+import { asRejection, type KeyReply, type ScanEntry } from '../../../core/store/requests.js';
+import type { KvAnswer } from '../../../service/ask.js';
+import { flags, readTime, REQUEST, SCRIPTED, writeTime } from './request-codec.js';
+
+/**
+ * A reply on a link. `by-session` means that nothing was done, because the request or its reply is too large for a
+ * link.
+ */
+export type Answer =
+  | Exclude<KvAnswer, { type: 'pinned' }>
+  | { readonly type: 'failed'; readonly error: DcacheError }
+  | { readonly type: 'by-session' };
+
+const ANSWER = { ...REQUEST, 'by-session': 11, failed: 12, missing: 13, 'set-from': 14, 'noted-miss': 21 } as const;
+
+/** The kind of a scan page in which some entries are hashes; their indexes follow. It is sent only on request. */
+const SCAN_WITH_HASHES = 24;
+/** The kind of a count when other databases have keys; the count of each follows. */
+const COUNT_WITH_MARKED = 25;
+/**
+ * Like SCAN_WITH_HASHES, but with each entry's collection type in the lowest three bits. It is used when some
+ * collections are not hashes.
+ */
+const SCAN_WITH_COLLECTIONS = 26;
+/**
+ * Flags in the description of a key. They indicate that its field count follows, and also which kind of collection it
+ * is.
+ */
+const IS_HASH = 2;
+const IS_COLLECTION = 4;
+
+const COLLECTION_STEP = 8;
+
+function readCollection(number: number): Collection {
+  const of = COLLECTIONS[number];
+  if (of === undefined) throw new MalformedBytes(`a collection of unknown kind ${number}`);
+  return of;
+}
+
+/** Encodes a reply, copying keys and values. */
+export function writeAnswer(writer: ByteWriter, answer: Answer): void {
+  switch (answer.type) {
+    case 'get':
+      if (answer.miss !== undefined) writer.uint8(ANSWER['noted-miss']).lengthAndBytes(Buffer.from(answer.miss));
+      else if (answer.value === null) writer.uint8(ANSWER.missing).varint(answer.version);
+      else writer.uint8(ANSWER.get).varint(answer.version).lengthAndBytes(answer.value);
+      return;
+    case 'set': {
+      const { applied, version, old } = answer;
+      writer.uint8(old === null ? ANSWER.set : ANSWER['set-from']).uint8(applied ? 1 : 0);
+      writer.varint(version);
+      if (old !== null) writer.lengthAndBytes(old);
+      return;
+    }
+    case 'delete':
+      writer.uint8(ANSWER.delete).uint8(answer.deleted ? 1 : 0);
+      writeMaybe(writer, answer.old);
+      return;
+    case 'expire':
+      writer.uint8(ANSWER.expire).uint8((answer.changed ? 1 : 0) + (answer.applied ? 2 : 0));
+      writeMaybe(writer, answer.value);
+      return;
+    case 'increment':
+      writer.uint8(ANSWER.increment).int64(answer.value).varint(answer.version);
+      return;
+    case 'add':
+      writer.uint8(ANSWER.add).lengthAndBytes(fromLatin1(answer.value)).varint(answer.version);
+      return;
+    case 'append':
+    case 'overwrite':
+      writer.uint8(ANSWER[answer.type]).varint(answer.valueBytes).varint(answer.version);
+      return;
+    case 'change-hash':
+      writer.uint8(ANSWER['change-hash']).varint(answer.count).varint(answer.version);
+      writeMaybe(writer, answer.value);
+      return;
+    case 'transaction':
+      if (answer.encodedReply !== undefined) writer.uint8(SCRIPTED).lengthAndBytes(answer.encodedReply);
+      writer.uint8(ANSWER.transaction).varint(answer.replies === null ? 0 : answer.replies.length + 1);
+      for (const reply of answer.replies ?? []) {
+        writeAnswer(
+          writer,
+          reply.type === 'rejected' ? { type: 'failed', error: new DcacheError(reply.code, reply.message) } : reply,
+        );
+      }
+      return;
+    case 'inspect': {
+      const { found, version, valueBytes, ttlMs, expiresAtMs, fieldCount, of } = answer;
+      const kind = (fieldCount === undefined ? 0 : IS_HASH) + (of === undefined ? 0 : IS_COLLECTION);
+      writer.uint8(ANSWER.inspect).uint8((found ? 1 : 0) + kind);
+      writer.varint(version).varint(valueBytes);
+      writeTime(writer, ttlMs);
+      writeTime(writer, expiresAtMs);
+      if (fieldCount !== undefined) writer.varint(fieldCount);
+      if (of !== undefined) writer.uint8(collectionNumber(of));
+      return;
+    }
+    case 'scan': {
+      const hasOthers = answer.entries.some(({ of }) => of !== undefined);
+      const hashes = answer.entries.flatMap(({ isHash, of = 'hash' }, i) => {
+        if (isHash !== true) return [];
+        return hasOthers ? [i * COLLECTION_STEP + collectionNumber(of)] : [i];
+      });
+      const withHashes = hasOthers ? SCAN_WITH_COLLECTIONS : SCAN_WITH_HASHES;
+      writer.uint8(hashes.length > 0 ? withHashes : ANSWER.scan);
+      writer.lengthAndBytes(answer.cursor).varint(answer.entries.length);
+      for (const { key, value, version, ttlMs } of answer.entries) {
+        writer.lengthAndBytes(key).lengthAndBytes(value).varint(version);
+        writeTime(writer, ttlMs);
+      }
+      if (hashes.length === 0) return;
+      writer.varint(hashes.length);
+      for (const index of hashes) writer.varint(index);
+      return;
+    }
+    case 'count':
+      writer.uint8(answer.marked === undefined ? ANSWER.count : COUNT_WITH_MARKED).varint(answer.keys);
+      for (const count of answer.marked ?? []) writer.varint(count);
+      return;
+    case 'flush':
+      writer.uint8(ANSWER.flush).varint(answer.removed);
+      return;
+    case 'failed': {
+      const { code, message } = answer.error;
+      writer.uint8(ANSWER.failed).lengthAndBytes(Buffer.from(code)).lengthAndBytes(Buffer.from(message));
+      return;
+    }
+    case 'by-session':
+      writer.uint8(ANSWER['by-session']);
+      return;
+    default:
+      assertNever(answer, 'answer');
+  }
+}
+
+/**
+ * Decodes a reply, whose keys and values are views of the input. An error that only a later version knows becomes
+ * OUTCOME_UNKNOWN.
+ * @throws MalformedBytes
+ */
+export function readAnswer(reader: ByteReader): Answer {
+  const kind = reader.uint8();
+  switch (kind) {
+    case ANSWER.get: {
+      const version = reader.varint();
+      return { type: 'get', value: reader.lengthAndBytes(), version };
+    }
+    case ANSWER.missing:
+      return { type: 'get', value: null, version: reader.varint() };
+    case ANSWER['noted-miss']:
+      return { type: 'get', value: null, version: 0, miss: readText(reader) };
+    case ANSWER.set:
+    case ANSWER['set-from']: {
+      const applied = flags(reader, 1) === 1;
+      const version = reader.varint();
+      return { type: 'set', applied, version, old: kind === ANSWER.set ? null : reader.lengthAndBytes() };
+    }
+    case ANSWER.delete:
+      return { type: 'delete', deleted: flags(reader, 1) === 1, ...readMaybe(reader, 'old') };
+    case ANSWER.expire: {
+      const bits = flags(reader, 3);
+      return { type: 'expire', changed: (bits & 1) !== 0, applied: (bits & 2) !== 0, ...readMaybe(reader, 'value') };
+    }
+    case ANSWER.increment: {
+      const value = reader.int64();
+      return { type: 'increment', value, version: reader.varint() };
+    }
+    case ANSWER.add: {
+      const value = toLatin1(reader.lengthAndBytes());
+      return { type: 'add', value, version: reader.varint() };
+    }
+    case ANSWER.append:
+    case ANSWER.overwrite: {
+      const valueBytes = reader.varint();
+      return { type: kind === ANSWER.append ? 'append' : 'overwrite', valueBytes, version: reader.varint() };
+    }
+    case ANSWER['change-hash']: {
+      const count = reader.varint();
+      const version = reader.varint();
+      return { type: 'change-hash', count, version, value: null, ...readMaybe(reader, 'value') };
+    }
+    case SCRIPTED: {
+      const encodedReply = reader.lengthAndBytes();
+      if (reader.uint8() !== ANSWER.transaction) throw new MalformedBytes('only a transaction has a script');
+      return { ...readTransactionAnswer(reader), encodedReply };
+    }
+    case ANSWER.transaction:
+      return readTransactionAnswer(reader);
+    case ANSWER.inspect: {
+      const bits = flags(reader, 1 + IS_HASH + IS_COLLECTION);
+      const version = reader.varint();
+      const valueBytes = reader.varint();
+      const ttlMs = readTime(reader);
+      const expiresAtMs = readTime(reader);
+      const fields = (bits & IS_HASH) === 0 ? {} : { fieldCount: reader.varint() };
+      const of = (bits & IS_COLLECTION) === 0 ? {} : { of: readCollection(reader.uint8()) };
+      return { type: 'inspect', found: (bits & 1) === 1, version, valueBytes, ttlMs, expiresAtMs, ...fields, ...of };
+    }
+    case ANSWER.scan:
+    case SCAN_WITH_HASHES:
+    case SCAN_WITH_COLLECTIONS: {
+      const cursor = reader.lengthAndBytes();
+      const entries: ScanEntry[] = [];
+      for (let left = reader.varint(); left > 0; left--) {
+        const key = reader.lengthAndBytes();
+        const value = reader.lengthAndBytes();
+        const version = reader.varint();
+        entries.push({ key, value, version, ttlMs: readTime(reader) });
+      }
+      for (let left = kind === ANSWER.scan ? 0 : reader.varint(); left > 0; left--) {
+        const encoded = reader.varint();
+        const index = kind === SCAN_WITH_COLLECTIONS ? Math.floor(encoded / COLLECTION_STEP) : encoded;
+        const of = readCollection(kind === SCAN_WITH_COLLECTIONS ? encoded % COLLECTION_STEP : 0);
+        const entry = entries[index];
+        if (entry === undefined) throw new MalformedBytes('a hash index outside its page');
+        entries[index] = { ...entry, isHash: true, ...(of === 'hash' ? {} : { of }) };
+      }
+      return { type: 'scan', entries, cursor };
+    }
+    case ANSWER.count:
+      return { type: 'count', keys: reader.varint() };
+    case COUNT_WITH_MARKED: {
+      const keys = reader.varint();
+      return { type: 'count', keys, marked: Array.from({ length: DATABASES - 1 }, () => reader.varint()) };
+    }
+    case ANSWER.flush:
+      return { type: 'flush', removed: reader.varint() };
+    case ANSWER.failed: {
+      const code = readText(reader);
+      return { type: 'failed', error: new DcacheError(isErrorCode(code) ? code : 'OUTCOME_UNKNOWN', readText(reader)) };
+    }
+    case ANSWER['by-session']:
+      return { type: 'by-session' };
+    default:
+      throw new MalformedBytes(`an answer of unknown kind ${kind}`);
+  }
+}
+
+/** Returns whether the reply references the memory that it was decoded from. */
+export function hasBytes(answer: Answer): boolean {
+  switch (answer.type) {
+    case 'get':
+    case 'change-hash':
+      return answer.value !== null;
+    case 'set':
+      return answer.old !== null;
+    case 'delete':
+      return answer.old instanceof Uint8Array;
+    case 'expire':
+      return answer.value instanceof Uint8Array;
+    case 'scan':
+    case 'transaction':
+      return true;
+    case 'increment':
+    case 'add':
+    case 'append':
+    case 'overwrite':
+    case 'inspect':
+    case 'count':
+    case 'flush':
+    case 'failed':
+    case 'by-session':
+      return false;
+    default:
+      return assertNever(answer, 'answer');
+  }
+}
+
+function readTransactionAnswer(reader: ByteReader): Extract<Answer, { readonly type: 'transaction' }> {
+  const more = reader.varint();
+  if (more === 0) return { type: 'transaction', replies: null };
+  const replies: KeyReply[] = [];
+  for (let left = more - 1; left > 0; left--) {
+    const isNested = reader.peek() === ANSWER.transaction || reader.peek() === SCRIPTED;
+    const answer = isNested ? undefined : readAnswer(reader);
+    if (answer === undefined) throw new MalformedBytes('a nested transaction');
+    switch (answer.type) {
+      case 'transaction':
+      case 'by-session':
+      case 'scan':
+      case 'count':
+      case 'flush':
+        throw new MalformedBytes('the replies of a transaction are replies for keys');
+      case 'failed':
+        replies.push(asRejection(answer.error));
+        break;
+      default:
+        replies.push(answer);
+    }
+  }
+  return { type: 'transaction', replies };
+}
+
+/** Writes an optional value: the requested bytes, null if there are none, or undefined. */
+function writeMaybe(writer: ByteWriter, value: Uint8Array | null | undefined): void {
+  writer.uint8(value === undefined ? 0 : value === null ? 1 : 2);
+  if (value) writer.lengthAndBytes(value);
+}
+
+function readMaybe<Name extends string>(reader: ByteReader, name: Name): { [Key in Name]?: Uint8Array | null } {
+  const kind = reader.uint8();
+  if (kind > 2) throw new MalformedBytes(`a value of unknown kind ${kind}`);
+  const value = kind === 2 ? reader.lengthAndBytes() : null;
+  return (kind === 0 ? {} : { [name]: value }) as { [Key in Name]?: Uint8Array | null };
+}

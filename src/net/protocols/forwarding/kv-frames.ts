@@ -1,0 +1,93 @@
+/**
+ * This module encodes the requests and replies of a forwarding link into frames. Those of one event-loop iteration go
+ * in one frame, or in a few if they are large.
+ */
+import { LIMITS } from '../../../base/limits.js';
+import { requestBytes } from '../../../core/store/request-sizes.js';
+import type { KvRequest } from '../../../core/store/requests.js';
+import { isLongScript, isStaged } from '../../../core/store/scripts.js';
+import { itemsIn } from '../../link/frame.js';
+import { FrameCollector } from '../../link/frame-collector.js';
+import type { LinkLimits } from '../../link/link.js';
+import { type Answer, readAnswer, writeAnswer } from './answer-codec.js';
+import { readRequest, writeRequest } from './request-codec.js';
+
+/**
+ * The version of the requests and replies that clients may send and read. It is incremented whenever an older node or
+ * client would not understand them. A peer that does not support it uses Sessions.
+ */
+export const CLIENT_LINK_VERSION = 1;
+
+export const KV_LINK_LIMITS: LinkLimits = {
+  // A frame ends with the request or reply that fills its batch.
+  maxPayloadBytes: LIMITS.maxSessionBatchBytes + LIMITS.maxForwardedBytes,
+  batchBytes: LIMITS.maxSessionBatchBytes,
+  maxBacklogBytes: LIMITS.maxLinkBacklogBytes,
+};
+
+export interface AskedRequest {
+  /** A positive id that is unique among the requests of one link. */
+  readonly id: number;
+  /** The remaining timeout, at least 1. */
+  readonly timeoutMs: number;
+  readonly request: KvRequest;
+}
+
+export interface GivenAnswer {
+  readonly id: number;
+  readonly answer: Answer;
+}
+
+export class FrameWriter extends FrameCollector {
+  /** Whether nothing more should be added to this frame. */
+  get isFull(): boolean {
+    return this.bytes >= LIMITS.maxSessionBatchBytes;
+  }
+
+  addRequest({ id, timeoutMs, request }: AskedRequest): void {
+    writeRequest(this.writer.varint(id).varint(timeoutMs), request);
+  }
+
+  addAnswer(id: number, answer: Answer): void {
+    writeAnswer(this.writer.varint(id), answer);
+  }
+}
+
+/** Decodes the requests of a frame. Keys and values are views of `payload`. Throws LinkFault on invalid input. */
+export function requestsIn(payload: Uint8Array): AskedRequest[] {
+  return itemsIn(payload, (reader, id) => ({ id, timeoutMs: reader.varint(), request: readRequest(reader) }));
+}
+
+/** Decodes the replies of a frame. Keys and values are views of `payload`. Throws LinkFault on invalid input. */
+export function answersIn(payload: Uint8Array): GivenAnswer[] {
+  return itemsIn(payload, (reader, id) => ({ id, answer: readAnswer(reader) }));
+}
+
+/**
+ * Returns whether a request may use a forwarding link: it must be small, and so must its reply as far as its type
+ * indicates. Other requests use a Session, which has limits for large values and pages. That includes writes that may
+ * return a large value, because they cannot be retried.
+ */
+export function isSmall(request: KvRequest): boolean {
+  switch (request.type) {
+    case 'set':
+      return request.value.length <= LIMITS.largeValueBytes && !request.returnOld;
+    case 'append':
+    case 'overwrite':
+      return request.value.length <= LIMITS.largeValueBytes;
+    case 'delete':
+      return request.returnOld !== true;
+    case 'expire':
+      return request.returnValue !== true;
+    case 'scan':
+      return !request.withValues;
+    case 'transaction':
+      // A program that runs in time slices may hand out a large backlog.
+      return !isLongScript(request) && !isStaged(request) && requestBytes(request) <= LIMITS.maxTransactionBytes;
+    case 'get':
+    case 'change-hash':
+      return requestBytes(request) <= LIMITS.maxTransactionBytes;
+    default:
+      return true;
+  }
+}

@@ -1,0 +1,194 @@
+/**
+ * This module is the requesting end of a link for small requests. The handshake determines who opened the link and whom
+ * the requests are for.
+ */
+import { DcacheError } from '../../../base/errors.js';
+import { LIMITS } from '../../../base/limits.js';
+import { requestBytes } from '../../../core/store/request-sizes.js';
+import type { Caller, KvRequest } from '../../../core/store/requests.js';
+import { type Frame, LinkFault, unexpectedFrame } from '../../link/frame.js';
+import { Link, type LinkProtocol, type LinkEnd, type DialOptions, SOCKET_SHARE_BYTES } from '../../link/link.js';
+import { brokenError, timeoutError } from '../../link/request-outcomes.js';
+import { RpcChannel, type RpcCall, GRACE_MS } from '../../link/rpc-channel.js';
+import { type Answer, hasBytes } from './answer-codec.js';
+import { answersIn, FrameWriter, KV_LINK_LIMITS } from './kv-frames.js';
+
+/** The interval at which deadlines are checked while requests are in flight. */
+const SWEEP_MS = 50;
+/** The bytes of numbers, kinds and lengths that each queued request is assumed to add. */
+const REQUEST_OVERHEAD_BYTES = 32;
+
+export interface RpcClientDeps extends DialOptions {
+  /** Sends a request that the other end has redirected to the session. */
+  readonly askBySession: (request: KvRequest, timeoutMs: number, caller: Caller) => void;
+  /** Called once when the link closes. */
+  readonly onOver: (end: LinkEnd) => void;
+}
+
+interface Call extends RpcCall {
+  readonly request: KvRequest;
+  readonly bytes: number;
+  readonly timeoutMs: number;
+  /** Whether the request was written to the socket, so that the node may execute it. */
+  mayHaveApplied: boolean;
+  readonly caller: Caller;
+}
+
+/**
+ * One connection, from its handshake until it closes. The requests of one event-loop iteration leave in one frame.
+ *
+ * A request is definitely not done (UNREACHABLE) until it is written to the socket. From then on, a broken link leaves
+ * the outcome of a write unknown, unless the node has announced in a final frame that it will do nothing more
+ * (SHUTTING_DOWN).
+ */
+export class RpcClient implements LinkProtocol {
+  readonly limits = KV_LINK_LIMITS;
+  private readonly deps: RpcClientDeps;
+  private readonly link: Link;
+  private readonly calls: RpcChannel<Call>;
+  /** The requests waiting to be written, in order. It may include some that have timed out. */
+  private queue: Call[] = [];
+  private queueBytes = 0;
+  /** The number of written requests without a reply, including abandoned ones; at most maxForwardsInFlight. */
+  private written = 0;
+  private readonly frames = new FrameWriter('requests');
+  private usedMs: number;
+
+  constructor(deps: RpcClientDeps) {
+    const { scheduler } = deps;
+    this.deps = deps;
+    this.usedMs = scheduler.nowMs();
+    this.calls = new RpcChannel({ scheduler, sweepMs: SWEEP_MS, reusesIds: true, onTimeout: this.onTimeout });
+    this.link = Link.dial(deps, this);
+  }
+
+  private get name(): string {
+    return this.deps.introduction.name;
+  }
+
+  /** The number of requests that are neither answered nor abandoned. */
+  get inProgress(): number {
+    return this.calls.pending;
+  }
+
+  /** Whether requests can be sent. */
+  get isReady(): boolean {
+    return this.link.isReady;
+  }
+
+  /** The time of the last request on the scheduler's clock, or Infinity while one is unanswered. */
+  get lastUsedMs(): number {
+    return this.calls.pending > 0 ? Infinity : this.usedMs;
+  }
+
+  /**
+   * Sends a request. Call it only while the link is ready.
+   * @param request A valid, small request (kv-frames.ts), whose ownership passes to the link.
+   */
+  ask(request: KvRequest, timeoutMs: number, caller: Caller): void {
+    const bytes = requestBytes(request) + REQUEST_OVERHEAD_BYTES;
+    const waitingBytes = this.queueBytes + this.link.backlogBytes;
+    if (this.calls.pending >= LIMITS.maxRequestsInFlight || waitingBytes + bytes > LIMITS.maxForwardBacklogBytes) {
+      const message = `${this.calls.pending} requests to ${this.name} are in flight and ${waitingBytes} bytes are queued`;
+      const limits = `the limits are ${LIMITS.maxRequestsInFlight} and ${LIMITS.maxForwardBacklogBytes}`;
+      return caller.onFailure(new DcacheError('OVERLOADED', `${message}, ${limits}; retry shortly`));
+    }
+    this.usedMs = this.deps.scheduler.nowMs();
+    const deadlineMs = this.usedMs + timeoutMs + GRACE_MS;
+    const call = { id: 0, sequence: 0, request, bytes, timeoutMs, deadlineMs, mayHaveApplied: false, caller };
+    this.calls.add(call);
+    this.queue.push(call);
+    this.queueBytes += bytes;
+    this.link.onBatched();
+  }
+
+  /** Fails the in-flight requests and closes the link immediately. */
+  close(): void {
+    this.failAll((call) => brokenError(call, `the link to ${this.name} was closed`));
+  }
+
+  onFrames(frames: readonly Frame[]): boolean {
+    let isKept = false;
+    this.calls.onRead();
+    for (const { type, payload } of frames) {
+      if (type === 'answers') {
+        for (const { id, answer } of answersIn(payload)) {
+          if (this.link.isOpen) this.onAnswer(id, answer);
+          isKept ||= hasBytes(answer);
+        }
+      } else if (type === 'closing') {
+        // The node has answered every request that it executed.
+        this.failAll(() => new DcacheError('SHUTTING_DOWN', `${this.name} is stopping; try another node`));
+      } else throw unexpectedFrame(type);
+    }
+    this.maybeFlush();
+    return !isKept;
+  }
+
+  onClosed(end: LinkEnd): void {
+    this.failAll((call) => brokenError(call, `the link to ${this.name} broke (${end.cause})`));
+    this.deps.onOver(end);
+  }
+
+  /** Writes as much as the socket takes at a time. The other requests stay unsent, and so are definitely not done. */
+  flush(): void {
+    const { link, frames, queue } = this;
+    const nowMs = this.deps.scheduler.nowMs();
+    let taken = 0;
+    while (taken < queue.length && this.mayWrite && link.isOpen && link.backlogBytes < SOCKET_SHARE_BYTES) {
+      for (; taken < queue.length && this.mayWrite && !frames.isFull; taken++) {
+        const next = queue[taken];
+        if (next !== undefined) this.write(next, nowMs);
+      }
+      link.sendBatch(frames, this.maybeFlush);
+    }
+    this.queue = taken === queue.length ? [] : queue.slice(taken);
+  }
+
+  private readonly maybeFlush = (): void => {
+    if (this.queue.length > 0) this.link.onBatched();
+  };
+
+  private get mayWrite(): boolean {
+    return this.written < LIMITS.maxForwardsInFlight;
+  }
+
+  private write(call: Call, nowMs: number): void {
+    this.queueBytes -= call.bytes;
+    if (!this.calls.isPending(call)) return;
+    call.mayHaveApplied = true;
+    this.written++;
+    this.frames.addRequest({ id: call.id, timeoutMs: leftMs(call, nowMs), request: call.request });
+  }
+
+  private onAnswer(id: number, answer: Answer): void {
+    const call = this.calls.get(id);
+    this.written--;
+    if (call?.mayHaveApplied !== true) {
+      if (this.calls.onLateReply(id)) return;
+      throw new LinkFault('malformed', `a reply to the unknown request ${id}`);
+    }
+    this.calls.finish(call);
+    if (answer.type === 'failed') call.caller.onFailure(answer.error);
+    else if (answer.type !== 'by-session') call.caller.onReply(answer);
+    else this.deps.askBySession(call.request, leftMs(call, this.deps.scheduler.nowMs()), call.caller);
+  }
+
+  private readonly onTimeout = (call: Call): void => {
+    if (call.mayHaveApplied) this.calls.abandon(call);
+    else this.calls.finish(call);
+    call.caller.onFailure(timeoutError(call, this.name, call.timeoutMs));
+    if (this.calls.abandoned < LIMITS.maxForwardsInFlight) return;
+    // A working node replies in time, if only with an error.
+    this.link.fail(new LinkFault('silent', `${this.name} does not respond`));
+  };
+
+  private failAll(errorFor: (call: Call) => DcacheError): void {
+    this.link.close();
+    for (const call of this.calls.close()) call.caller.onFailure(errorFor(call));
+  }
+}
+
+function leftMs({ deadlineMs }: Call, nowMs: number): number {
+  return Math.max(1, Math.floor(deadlineMs - GRACE_MS - nowMs));
+}

@@ -1,0 +1,136 @@
+/**
+ * Encodes the messages of near-cache links. Each message starts with its kind, and a 0 ends the messages of a frame.
+ * Decoded bytes are views of the payload.
+ */
+import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import type { ByteWriter } from '../../../base/byte-writer.js';
+import { ALL_KEYS } from '../../../core/store/watch/invalidations.js';
+import type { Promised, ReadAnswer, ToHolder, ToNode } from '../../../service/near/messages.js';
+import { itemsIn } from '../../link/frame.js';
+
+export interface NearCodec<Message> {
+  write(writer: ByteWriter, message: Message): unknown;
+  /** @throws MalformedBytes */
+  read(reader: ByteReader, kind: number): Message;
+}
+
+const ASKED = { read: 1, renew: 2, released: 3, goodbye: 4 } as const;
+const ANSWER_KIND = {
+  value: 1,
+  missing: 2,
+  declined: 3,
+  renewed: 4,
+  recall: 5,
+  recallAll: 6,
+  putOff: 7,
+  late: 8,
+} as const;
+
+export const TO_NODE: NearCodec<ToNode> = {
+  write(writer, message) {
+    writer.uint8(ASKED[message.type]);
+    if (message.type === 'read') writer.lengthAndBytes(message.key);
+    if (message.type !== 'renew') return;
+    writer.varint(message.hits).varint(message.forgotten.length);
+    for (const { partition, tag } of message.forgotten) writer.varint(partition).varint(tag >>> 0);
+  },
+  read(reader, kind) {
+    switch (kind) {
+      case ASKED.read:
+        return { type: 'read', key: reader.lengthAndBytes() };
+      case ASKED.renew: {
+        const hits = reader.varint();
+        return { type: 'renew', hits, forgotten: listIn(reader, (partition) => ({ partition, tag: tagIn(reader) })) };
+      }
+      case ASKED.released:
+        return { type: 'released' };
+      case ASKED.goodbye:
+        return { type: 'goodbye' };
+      default:
+        throw new MalformedBytes(`a question of kind ${kind}`);
+    }
+  },
+};
+
+export const TO_HOLDER: NearCodec<ToHolder> = {
+  write(writer, message) {
+    switch (message.type) {
+      case 'found': {
+        const { value, version, promised } = message;
+        if (value === null) writer.uint8(ANSWER_KIND.missing);
+        else writer.uint8(ANSWER_KIND.value).lengthAndBytes(value);
+        writer.varint(version).varint(promised?.forMs ?? 0);
+        return (
+          promised &&
+          writer
+            .varint(promised.partition)
+            .varint(promised.tag >>> 0)
+            .varint(promised.ttlMs)
+        );
+      }
+      case 'declined':
+        return writer.uint8(ANSWER_KIND.declined);
+      case 'put-off':
+        return writer.uint8(ANSWER_KIND.putOff);
+      case 'late':
+        return TO_HOLDER.write(writer.uint8(ANSWER_KIND.late).varint(message.number), message.answer);
+      case 'renewed':
+        writer.uint8(ANSWER_KIND.renewed).varint(message.terms.length);
+        return message.terms.forEach(({ partition, forMs }) => writer.varint(partition).varint(forMs));
+      case 'recall':
+        if (message.tag === ALL_KEYS) return writer.uint8(ANSWER_KIND.recallAll).varint(message.partition);
+        return writer
+          .uint8(ANSWER_KIND.recall)
+          .varint(message.partition)
+          .varint(message.tag >>> 0);
+    }
+  },
+  read(reader, kind) {
+    switch (kind) {
+      case ANSWER_KIND.putOff:
+        return { type: 'put-off' };
+      case ANSWER_KIND.late:
+        return { type: 'late', number: reader.varint(), answer: answerIn(reader, reader.uint8()) };
+      case ANSWER_KIND.renewed:
+        return { type: 'renewed', terms: listIn(reader, (partition) => ({ partition, forMs: reader.varint() })) };
+      case ANSWER_KIND.recall:
+      case ANSWER_KIND.recallAll:
+        return {
+          type: 'recall',
+          partition: reader.varint(),
+          tag: kind === ANSWER_KIND.recall ? tagIn(reader) : ALL_KEYS,
+        };
+      default:
+        return answerIn(reader, kind);
+    }
+  },
+};
+
+/** @throws LinkFault */
+export function messagesIn<Message>(codec: NearCodec<Message>, payload: Uint8Array): readonly Message[] {
+  return itemsIn(payload, (reader, kind) => codec.read(reader, kind));
+}
+
+function answerIn(reader: ByteReader, kind: number): ReadAnswer {
+  if (kind === ANSWER_KIND.declined) return { type: 'declined' };
+  if (kind !== ANSWER_KIND.value && kind !== ANSWER_KIND.missing) throw new MalformedBytes(`an answer of kind ${kind}`);
+  const value = kind === ANSWER_KIND.value ? reader.lengthAndBytes() : null;
+  return { type: 'found', value, version: reader.varint(), promised: promiseIn(reader) };
+}
+
+function promiseIn(reader: ByteReader): Promised | undefined {
+  const forMs = reader.varint();
+  return forMs === 0 ? undefined : { forMs, partition: reader.varint(), tag: tagIn(reader), ttlMs: reader.varint() };
+}
+
+/** Reads a tag, which is a signed integer. */
+function tagIn(reader: ByteReader): number {
+  return reader.varint() | 0;
+}
+
+/** Reads a list of items that each start with a partition. */
+function listIn<Item>(reader: ByteReader, read: (partition: number) => Item): Item[] {
+  const items: Item[] = [];
+  for (let left = reader.varint(); left > 0; left--) items.push(read(reader.varint()));
+  return items;
+}

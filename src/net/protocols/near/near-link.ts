@@ -1,0 +1,111 @@
+/**
+ * This module is the link between a near cache and a node, on the client port. The messages that either end sends in
+ * one event-loop iteration leave together and in order.
+ */
+import { LIMITS } from '../../../base/limits.js';
+import type { Scheduler } from '../../../base/scheduling/scheduler.js';
+import { clearTimeout, realScheduler, setTimeout } from '../../../platform/system/real-timers.js';
+import type { ToHolder, ToNode } from '../../../service/near/messages.js';
+import { type Frame, unexpectedFrame } from '../../link/frame.js';
+import { FrameCollector } from '../../link/frame-collector.js';
+import { clientIntroduction } from '../../link/handshake.js';
+import { type LinkTimings, Link, type LinkProtocol, type LinkLimits, type DialOptions } from '../../link/link.js';
+import type { Dialer } from '../../security/dialer.js';
+import { messagesIn, type NearCodec, TO_HOLDER, TO_NODE } from './near-codec.js';
+
+const TIMINGS: LinkTimings = { keepaliveMs: 2_000, greetingMs: 2_000 };
+const BATCH_BYTES = 64 * 1024;
+const NEAR_LIMITS: LinkLimits = {
+  // The largest message is a renewal that releases every key that a node can have promised.
+  maxPayloadBytes: BATCH_BYTES + 8 * LIMITS.maxHeldPairs,
+  batchBytes: BATCH_BYTES,
+  maxBacklogBytes: LIMITS.maxLinkBacklogBytes,
+  awaitsIteration: true,
+};
+
+/** A scheduler whose timers do not keep the process alive. While a read is in flight, the renewal timer does. */
+const IN_BACKGROUND: Scheduler = {
+  ...realScheduler,
+  after: (delayMs, task) => {
+    const timer = setTimeout(task, delayMs).unref();
+    return () => clearTimeout(timer);
+  },
+};
+
+interface NearListener<Received> {
+  /** The message's bytes are borrowed for the duration of the call. */
+  onMessage(message: Received): void;
+  /** Called once. */
+  onClosed(): void;
+}
+
+/** Either end of the link. */
+export class NearEnd<Sent, Received> implements LinkProtocol {
+  readonly limits = NEAR_LIMITS;
+  private readonly link: Link;
+  private readonly encoder: NearCodec<Sent>;
+  private readonly decoder: NearCodec<Received>;
+  private readonly listener: NearListener<Received>;
+  private readonly batch = new FrameCollector('messages');
+
+  constructor(
+    open: (end: LinkProtocol) => Link,
+    encoder: NearCodec<Sent>,
+    decoder: NearCodec<Received>,
+    listener: NearListener<Received>,
+  ) {
+    this.encoder = encoder;
+    this.decoder = decoder;
+    this.listener = listener;
+    this.link = open(this);
+  }
+
+  /** Whether the handshake has completed. A node that refuses the link or does not support it closes it before that. */
+  get isReady(): boolean {
+    return this.link.wasEstablished;
+  }
+
+  /** Queues a message, copying its bytes. It is dropped unless the link is ready. */
+  send(message: Sent): void {
+    if (!this.link.isReady) return;
+    this.encoder.write(this.batch.writer, message);
+    this.link.onBatched(this.batch.bytes);
+  }
+
+  flush(): void {
+    this.link.sendBatch(this.batch);
+  }
+
+  close(): void {
+    this.flush();
+    this.link.close();
+  }
+
+  onFrames(frames: readonly Frame[]): boolean {
+    for (const { type, payload } of frames) {
+      if (type !== 'messages') throw unexpectedFrame(type);
+      for (const message of messagesIn(this.decoder, payload)) if (this.link.isOpen) this.listener.onMessage(message);
+    }
+    // Writers wait for the reply to an invalidation, and the application may be busy for the rest of the iteration.
+    this.flush();
+    return true;
+  }
+
+  onClosed(): void {
+    this.listener.onClosed();
+  }
+}
+
+/** The near cache's end of the link. */
+export class NearLink extends NearEnd<ToNode, ToHolder> {
+  constructor(address: string, clusterId: string, dialer: Dialer, listener: NearListener<ToHolder>) {
+    const authorization = dialer.callHeaders?.['authorization'] ?? '';
+    const options: DialOptions = {
+      introduction: clientIntroduction('near', address, { clusterId, authorization }),
+      dialer: { connect: (target) => dialer.connect(target).unref() },
+      timings: TIMINGS,
+      scheduler: IN_BACKGROUND,
+    };
+    super((end) => Link.dial(options, end), TO_NODE, TO_HOLDER, listener);
+  }
+}

@@ -1,0 +1,79 @@
+/** This module serves the subscriptions and publications of a dcache client library on its link. */
+import { DcacheError } from '../../../base/errors.js';
+import type { AuthContext } from '../../../service/access.js';
+import type { Connected } from '../../../service/reports/activity/connected-clients.js';
+import { MAX_CLIENT_HANDSHAKE_BYTES } from '../../link/handshake.js';
+import type { Link, LinkProtocol } from '../../link/link.js';
+import type { Message, Subject, Subscriber } from './channels.js';
+import type { PubSub } from './pubsub.js';
+import { type Answer, type Question, NOTHING } from './questions.js';
+import { PubSubResponder } from './responder.js';
+import { mayUseChannel } from './rights.js';
+
+interface Listening extends Subscriber {
+  readonly subject: Subject;
+  readonly name: Uint8Array;
+}
+
+/** Returns the protocol for the connection's further frames. */
+export function linkSubscriberOf(pubSub: PubSub, link: Link, authContext: AuthContext): LinkProtocol {
+  /** The subscriptions, keyed by the number of the request that created them. */
+  const listening = new Map<number, Listening>();
+
+  const requireName = (name: Uint8Array, subject?: Subject): void => {
+    if (mayUseChannel(authContext, name, subject)) return;
+    throw new DcacheError('NOT_ALLOWED', `the user may not use the channel "${Buffer.from(name).toString()}"`);
+  };
+
+  const listen = async (number: number, subject: Subject, view: Uint8Array): Promise<Answer> => {
+    authContext.may('read');
+    requireName(view, subject);
+    const name = Uint8Array.from(view);
+    const onMessage = (message: Message): void => {
+      if (mayUseChannel(authContext, message.channel)) end.deliver(number, message);
+    };
+    const one = { subject, name, onMessage };
+    listening.set(number, one);
+    await pubSub.subscribe(subject, [name], one);
+    return NOTHING;
+  };
+
+  const stop = (number: number): void => {
+    const one = listening.get(number);
+    if (one !== undefined) pubSub.unsubscribe(one.subject, [one.name], one);
+    listening.delete(number);
+  };
+
+  const answer = (question: Question, number: number): Answer | Promise<Answer> => {
+    if (question.type === 'listen') return listen(number, question.subject, question.name);
+    if (question.type === 'unlisten') {
+      stop(question.number);
+      return NOTHING;
+    }
+    if (question.type !== 'publish')
+      throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster may send that request');
+    const { isSharded, channel, data } = question;
+    authContext.may('write');
+    requireName(channel);
+    return pubSub.publish(isSharded, channel, data).then((receivers) => ({ numbers: [receivers], names: [] }));
+  };
+
+  const describe = (): Connected => {
+    const { from, user } = authContext;
+    return { from, protocol: 'gRPC', user: user?.name ?? '', listening: Number(listening.size > 0) };
+  };
+  pubSub.guests.set(link, describe);
+  // An unauthenticated client must not be able to make the node hold memory for it.
+  const isAuthenticated = authContext.isFree() || authContext.user !== undefined;
+
+  const end = new PubSubResponder({
+    link,
+    maxPayloadBytes: isAuthenticated ? undefined : MAX_CLIENT_HANDSHAKE_BYTES,
+    answer,
+    onClosed: () => {
+      pubSub.guests.delete(link);
+      for (const number of [...listening.keys()]) stop(number);
+    },
+  });
+  return end;
+}

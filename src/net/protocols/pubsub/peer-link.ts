@@ -1,0 +1,121 @@
+/**
+ * This module is the requesting end of a Pub/Sub link from a node or client to a node: one connection to its client
+ * port, from the handshake until it closes. The requests of one event-loop iteration leave together and are processed
+ * in order. Requests made during the handshake wait for it. Nothing is retried, because after a link breaks it is
+ * unknown who received the messages in flight.
+ */
+import { realScheduler } from '../../../platform/system/real-timers.js';
+import type { Ticket, Turn, WaitQueueOwner } from '../../../service/waiting/wait-queues.js';
+import { type Frame, LinkFault, unexpectedFrame } from '../../link/frame.js';
+import { clientIntroduction, type ClientIdentity } from '../../link/handshake.js';
+import { type LinkTimings, Link, type LinkProtocol, type LinkEnd } from '../../link/link.js';
+import { RpcChannel, type RpcCall } from '../../link/rpc-channel.js';
+import type { Dialer } from '../../security/dialer.js';
+import type { Message } from './channels.js';
+import { type Answer, answersIn, Batch, messagesIn, type Question, PUBSUB_LIMITS } from './questions.js';
+
+const TIMINGS: LinkTimings = { keepaliveMs: 1_000, greetingMs: 1_000 };
+/** A node that answers pings but leaves a request unanswered for this long is stuck, so its link is dropped. */
+const REPLY_TIMEOUT_MS = 60_000;
+
+interface Call extends RpcCall {
+  readonly resolve: (answer: Answer | undefined) => void;
+}
+
+export interface PeerLinkDeps {
+  /** The handshake. An empty cluster id accepts any cluster. */
+  readonly greeting: ClientIdentity;
+  readonly dialer: Dialer;
+  /** Receives a message for the subscription request with that number. Its bytes may be reused afterwards. */
+  readonly onMessage?: (number: number, message: Message) => void;
+  /** Called once when the link closes. */
+  readonly onOver: () => void;
+}
+
+export class PeerLink implements LinkProtocol, WaitQueueOwner {
+  readonly limits = PUBSUB_LIMITS;
+  private readonly deps: PeerLinkDeps;
+  private readonly link: Link;
+  private readonly calls = new RpcChannel<Call>({
+    scheduler: realScheduler,
+    sweepMs: TIMINGS.keepaliveMs,
+    // The id of a subscription request goes on identifying its messages.
+    reusesIds: false,
+    onTimeout: () => this.link.fail(new LinkFault('silent', `no reply within ${REPLY_TIMEOUT_MS} ms`)),
+  });
+  private readonly batch = new Batch('requests');
+  /** The reason why the link was refused, or empty if none was given. */
+  refusal = '';
+  /** The number of the latest request. */
+  lastNumber = 0;
+
+  constructor(address: string, deps: PeerLinkDeps) {
+    const introduction = clientIntroduction('pubsub', address, deps.greeting);
+    this.deps = deps;
+    this.link = Link.dial({ introduction, dialer: deps.dialer, timings: TIMINGS, scheduler: realScheduler }, this);
+  }
+
+  /** Whether the handshake has completed. */
+  get wasEstablished(): boolean {
+    return this.link.wasEstablished;
+  }
+
+  get isReady(): boolean {
+    return this.link.isReady;
+  }
+
+  /** Sends a request. Resolves with undefined if the link breaks before the reply arrives. */
+  ask(question: Question): Promise<Answer | undefined> {
+    if (!this.link.isOpen) return Promise.resolve(undefined);
+    return new Promise((resolve) => {
+      // A blocked client may wait for a key indefinitely.
+      const deadlineMs = question.type === 'turn' ? Infinity : realScheduler.nowMs() + REPLY_TIMEOUT_MS;
+      const call = { id: 0, sequence: 0, deadlineMs, resolve };
+      this.calls.add(call);
+      this.lastNumber = call.id;
+      this.batch.addQuestion(call.id, question);
+      this.link.onBatched(this.batch.bytes);
+    });
+  }
+
+  async untilTurn(ticket: Ticket): Promise<Turn> {
+    const [isWoken, isPresent] = (await this.ask({ type: 'turn', ticket }))?.numbers ?? [];
+    return isWoken !== 1 ? 'left' : isPresent === 1 ? 'present' : 'unknown';
+  }
+
+  leave(number: number): void {
+    void this.ask({ type: 'leave', number });
+  }
+
+  close(): void {
+    this.link.close();
+  }
+
+  onFrames(frames: readonly Frame[]): boolean {
+    let isKept = false;
+    this.calls.onRead();
+    for (const { type, payload } of frames) {
+      if (type === 'answers') {
+        for (const [number, answer] of answersIn(payload)) {
+          isKept ||= answer.names.length > 0;
+          const call = this.calls.get(number);
+          if (call !== undefined && this.calls.finish(call)) call.resolve(answer);
+        }
+      } else if (type === 'messages') {
+        for (const [number, message] of messagesIn(payload)) this.deps.onMessage?.(number, message);
+      } else if (type === 'closing') this.link.close();
+      else throw unexpectedFrame(type);
+    }
+    return !isKept;
+  }
+
+  flush(): void {
+    this.link.sendBatch(this.batch);
+  }
+
+  onClosed({ type, cause }: LinkEnd): void {
+    if (type === 'refused') this.refusal = cause;
+    for (const { resolve } of this.calls.close()) resolve(undefined);
+    this.deps.onOver();
+  }
+}

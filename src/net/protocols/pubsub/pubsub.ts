@@ -1,0 +1,239 @@
+/**
+ * This module implements cluster-wide Pub/Sub. A message goes to the subscribers at this node and to every other node,
+ * which delivers it to its own subscribers. Nothing is stored. key-signals.ts uses the same links.
+ *
+ * Invariant: when a subscription is confirmed, every node that is up has a link to the subscriber's node. Everything
+ * published from then on therefore reaches the subscriber, and the messages of one publisher arrive in order and at
+ * most once. Links are opened on the first message or the first subscription, so a cluster with neither pays nothing.
+ * An unreachable node is retried, and no client waits for it.
+ */
+import { setTimeout as pause } from 'node:timers/promises';
+import { DcacheError } from '../../../base/errors.js';
+import type { Logger } from '../../../base/log.js';
+import { nowMs } from '../../../platform/system/real-timers.js';
+import type { Connected } from '../../../service/reports/activity/connected-clients.js';
+import type { Link, LinkProtocol } from '../../link/link.js';
+import { LinkPool } from '../../link/link-pool.js';
+import type { Dialer } from '../../security/dialer.js';
+import { Channels, Message, type Subject, type Subscriber } from './channels.js';
+import { type KeyResponder, KeySignals, type KeySignalsDeps } from './key-signals.js';
+import { Notifications } from './notifications.js';
+import { PeerLink } from './peer-link.js';
+import { type Answer, type Question, NOTHING } from './questions.js';
+import { PubSubResponder } from './responder.js';
+import { mayUseChannel } from './rights.js';
+
+/** The backoff before an unreachable node is retried. */
+const PAUSE_MS = 500;
+/**
+ * While this node has subscribers, it asks nodes without a link to it to open one at this interval. No subscriber waits
+ * longer than this for a link.
+ */
+const HEARD_CHECK_MS = 1_000;
+
+export interface PubSubDeps extends KeySignalsDeps {
+  readonly dialer: Dialer;
+  readonly logger: Logger;
+  /** Proposes the setting if this node is the Raft leader; otherwise calls `there` with the leader's client address. */
+  readonly setKeyEvents: (letters: string, there: (leader: string) => Promise<void>) => Promise<void>;
+}
+
+export class PubSub {
+  private readonly deps: PubSubDeps;
+  private readonly here = new Channels();
+  /** The links to other nodes, by client address. */
+  private readonly links = new LinkPool(nowMs, (address) => this.dial(address));
+  /** The nodes that have a link to this node. */
+  private readonly heardBy = new Map<string, Link>();
+  /** The links of the client library, each with a function that describes its client. */
+  readonly guests = new Map<Link, () => Connected>();
+  readonly mayUse = mayUseChannel;
+  private heardCheck: NodeJS.Timeout | undefined;
+  private readonly keys: KeySignals;
+  readonly waits: KeySignals['waits'];
+  readonly tracked: KeySignals['tracked'];
+  readonly notifications: Notifications;
+  /** The addresses of the other nodes; undefined when they may have changed. */
+  private addresses: readonly string[] | undefined;
+  private closed = false;
+
+  constructor(deps: PubSubDeps) {
+    const { topology, watch } = deps;
+    this.deps = deps;
+    topology.listen(() => (this.addresses = undefined));
+    this.notifications = new Notifications(watch, (channel, data) => void this.publish(false, channel, data));
+    this.keys = new KeySignals(deps, this.links);
+    this.waits = this.keys.waits;
+    this.tracked = this.keys.tracked;
+  }
+
+  /**
+   * Publishes a message and resolves with the cluster-wide number of receivers as soon as it is known. The message is
+   * sent before this returns.
+   */
+  publish(isSharded: boolean, channel: Uint8Array, data: Uint8Array): Promise<number> {
+    const answers = this.askOthers({ type: 'publish', isSharded, channel, data });
+    const here = this.here.deliver(new Message(isSharded, channel, data));
+    return answers.then((found) => found.reduce((sum, { numbers }) => sum + (numbers[0] ?? 0), here));
+  }
+
+  /** Subscribes, and resolves once the subscriber receives what is published at any node. */
+  async subscribe(subject: Subject, names: readonly Uint8Array[], subscriber: Subscriber): Promise<void> {
+    for (const name of names) this.here.add(subject, name, subscriber);
+    const isHeard = this.beHeard((address) => !this.links.hasFailed(address));
+    if (isHeard !== undefined) await Promise.race([isHeard, pause(HEARD_CHECK_MS, undefined, { ref: false })]);
+  }
+
+  unsubscribe(subject: Subject, names: readonly Uint8Array[], subscriber: Subscriber): void {
+    for (const name of names) this.here.remove(subject, name, subscriber);
+  }
+
+  /**
+   * Changes which keyspace events are published. Resolves when all reachable nodes have applied the setting; rejects
+   * with a DcacheError.
+   * @param letters The setting as `settingOf` returns it.
+   */
+  async notifyOf(letters: string): Promise<void> {
+    await this.proposeSetting(letters);
+    await Promise.all([this.notifications.untilSetting(letters), this.askOthers({ type: 'notifies', letters })]);
+  }
+
+  private proposeSetting(letters: string): Promise<void> {
+    return this.deps.setKeyEvents(letters, async (leader) => {
+      const answer = await this.links.to(leader)?.ask({ type: 'notify', letters });
+      // The request is idempotent, so the client may retry it.
+      if (answer === undefined) throw new DcacheError('NO_LEADER', `the leader, ${leader}, has not replied; try again`);
+      if (answer.failure !== undefined) throw answer.failure;
+    });
+  }
+
+  /** Returns the cluster-wide number of subscribers for each name. */
+  async count(subject: Subject, names: readonly Uint8Array[]): Promise<readonly number[]> {
+    const others = await this.askOthers({ type: 'count', subject, names });
+    return names.map((name, i) => {
+      return others.reduce((sum, { numbers }) => sum + (numbers[i] ?? 0), this.here.count(subject, name));
+    });
+  }
+
+  /** Returns the distinct names that have a subscriber at any node. */
+  async names(subject: Subject): Promise<readonly Uint8Array[]> {
+    const others = await this.askOthers({ type: 'names', subject });
+    const all = [...this.here.names(subject), ...others.flatMap(({ names }) => names)];
+    return [...new Map(all.map((name) => [Buffer.from(name).toString('latin1'), name])).values()];
+  }
+
+  /**
+   * Accepts a link that another node has opened, and returns the protocol for its further frames.
+   * @param from The address at which that node accepts links.
+   */
+  take(link: Link, from: string): LinkProtocol {
+    this.heardBy.get(from)?.close();
+    this.heardBy.set(from, link);
+    this.links.resetBackoff(from);
+    const keys = this.keys.respondTo(from, link);
+    return new PubSubResponder({
+      link,
+      answer: (question) => this.answer(question, keys),
+      onClosed: (fault) => {
+        keys.close();
+        if (this.heardBy.get(from) === link) this.heardBy.delete(from);
+        if (fault !== undefined) this.deps.logger.warn({ peer: from, cause: fault.message }, 'a link was dropped');
+        if (!this.here.isEmpty) this.checkLater();
+      },
+    });
+  }
+
+  /** Closes the links of the client library, which then subscribes at another node. Returns their number. */
+  disconnectSubscribers(): number {
+    const links = [...this.guests.keys()];
+    for (const link of links) link.close();
+    return links.length;
+  }
+
+  close(): void {
+    this.closed = true;
+    clearTimeout(this.heardCheck);
+    for (const link of [...this.links.stop(), ...this.heardBy.values()]) link.close();
+  }
+
+  private answer(question: Question, keys: KeyResponder): Answer | Promise<Answer> {
+    switch (question.type) {
+      case 'publish': {
+        const { isSharded, channel, data } = question;
+        return { numbers: [this.here.deliver(new Message(isSharded, channel, data))], names: [] };
+      }
+      case 'count':
+        return { numbers: question.names.map((name) => this.here.count(question.subject, name)), names: [] };
+      case 'names':
+        return { numbers: [], names: this.here.names(question.subject) };
+      case 'hear':
+        return this.hear(question.address);
+      case 'notify':
+        return this.proposeSetting(question.letters).then(() => NOTHING);
+      case 'notifies':
+        return this.notifications.untilSetting(question.letters).then(() => NOTHING);
+      default:
+        return keys.answer(question);
+    }
+  }
+
+  /** Sends the node a request, so that the link is established by the time this resolves. */
+  private async hear(address: string): Promise<Answer> {
+    this.links.resetBackoff(address);
+    if (this.others.includes(address))
+      await this.links.to(address)?.ask({ type: 'count', subject: 'channel', names: [] });
+    return NOTHING;
+  }
+
+  private get others(): readonly string[] {
+    const { topology, ownAddress } = this.deps;
+    this.addresses ??= topology.current.nodes.filter((address) => address !== ownAddress);
+    return this.addresses;
+  }
+
+  /** Sends the request to all reachable nodes and returns the replies that arrived. */
+  private async askOthers(question: Question): Promise<readonly Answer[]> {
+    const asked = this.others.flatMap((address) => {
+      const wasLost = this.links.hasFailed(address);
+      const link = this.links.to(address);
+      // A node whose link was lost is not awaited.
+      return link === undefined || (wasLost && !link.isReady) ? [] : [link.ask(question)];
+    });
+    const answers = await Promise.all(asked);
+    return answers.filter((answer) => answer !== undefined);
+  }
+
+  private dial(address: string): PeerLink {
+    const { clusterId } = this.deps.topology.current;
+    const { ownAddress, dialer } = this.deps;
+    const link = new PeerLink(address, {
+      greeting: { clusterId, address: ownAddress },
+      dialer,
+      onOver: () => {
+        this.links.onClosed(address, link.wasEstablished ? 0 : PAUSE_MS);
+        if (link.wasEstablished) this.tracked.onLinkLost(address);
+      },
+    });
+    return link;
+  }
+
+  /**
+   * Resolves when each selected node has a link to this node or is unreachable. Returns undefined if all have one
+   * already.
+   */
+  private beHeard(isMeant: (address: string) => boolean): Promise<unknown> | undefined {
+    const deaf = this.others.filter((address) => !this.heardBy.has(address));
+    if (deaf.length === 0) return undefined;
+    this.checkLater();
+    const question: Question = { type: 'hear', address: this.deps.ownAddress };
+    return Promise.all(deaf.filter(isMeant).flatMap((address) => this.links.to(address)?.ask(question) ?? []));
+  }
+
+  private checkLater(): void {
+    if (this.heardCheck !== undefined || this.closed) return;
+    this.heardCheck = setTimeout(() => {
+      this.heardCheck = undefined;
+      if (!this.here.isEmpty) void this.beHeard(() => true);
+    }, HEARD_CHECK_MS).unref();
+  }
+}

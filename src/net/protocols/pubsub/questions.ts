@@ -1,0 +1,235 @@
+/** This module defines the requests that nodes send each other about channels and blocked clients, and their frames. */
+import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import type { ByteWriter } from '../../../base/byte-writer.js';
+import { DcacheError, isErrorCode } from '../../../base/errors.js';
+import { LIMITS } from '../../../base/limits.js';
+import type { InterestChange } from '../../../service/tracking/interest.js';
+import type { Ticket } from '../../../service/waiting/wait-queues.js';
+import { itemsIn } from '../../link/frame.js';
+import { FrameCollector } from '../../link/frame-collector.js';
+import type { LinkLimits } from '../../link/link.js';
+import { Message, type Subject } from './channels.js';
+
+export type Question =
+  /** Delivers a message to all subscribers at the receiving node. The reply is their number. */
+  | {
+      readonly type: 'publish';
+      readonly isSharded: boolean;
+      readonly channel: Uint8Array;
+      readonly data: Uint8Array;
+    }
+  /** Asks for the number of subscribers of each name. */
+  | { readonly type: 'count'; readonly subject: Subject; readonly names: readonly Uint8Array[] }
+  /** Asks for the names that have subscribers. */
+  | { readonly type: 'names'; readonly subject: Subject }
+  /** Answered once the node at `address`, which has subscribers, receives what is published at the receiver. */
+  | { readonly type: 'hear'; readonly address: string }
+  /** Waits as with a WaitQueueOwner. The reply is whether the client is woken and, optionally, whether the key exists. */
+  | { readonly type: 'turn'; readonly ticket: Ticket }
+  /** Leaves the queue. `number` is that of a ticket. */
+  | { readonly type: 'leave'; readonly number: number }
+  /**
+   * `notify` asks the Raft leader to change which keyspace events are published. `notifies` is answered once the
+   * receiver uses that setting.
+   */
+  | { readonly type: 'notify' | 'notifies'; readonly letters: string }
+  /** Sets the keys whose changes the sender is notified of, for as long as this link is up. */
+  | InterestChange
+  /**
+   * The named keys have changed, or all keys if none is named. Answered once the receiver's clients have been notified.
+   */
+  | { readonly type: 'changed'; readonly names: readonly Uint8Array[] }
+  /** Subscribes a client. Published messages are then delivered under the number of this request. */
+  | { readonly type: 'listen'; readonly subject: Subject; readonly name: Uint8Array }
+  /** Cancels the subscription created by the request with that number. */
+  | { readonly type: 'unlisten'; readonly number: number };
+
+export interface Answer {
+  readonly numbers: readonly number[];
+  readonly names: readonly Uint8Array[];
+  /** The error, if the request failed. */
+  readonly failure?: DcacheError;
+}
+
+export const NOTHING: Answer = { numbers: [], names: [] };
+
+/** The request types, whose indexes are their numbers on the wire. */
+const TYPES = [
+  'publish',
+  'count',
+  'names',
+  'hear',
+  'listen',
+  'unlisten',
+  'turn',
+  'leave',
+  'notify',
+  'notifies',
+  'track',
+  'untrack',
+  'prefixes',
+  'changed',
+] as const;
+const SUBJECTS = ['channel', 'pattern', 'shard'] as const;
+/** The index shares a byte with `isBack`, which is its lowest bit. */
+const RESERVES = [undefined, 'pop', 'move'] as const;
+
+export const PUBSUB_LIMITS: LinkLimits = {
+  // A frame holds one message plus whatever was batched before it.
+  maxPayloadBytes: 2 * LIMITS.maxPublishedBytes,
+  batchBytes: LIMITS.maxSessionBatchBytes,
+  maxBacklogBytes: LIMITS.maxLinkBacklogBytes + LIMITS.maxPublishedBytes,
+  awaitsIteration: true,
+};
+
+/** A batch of requests or replies that are sent together, each preceded by a positive number. */
+export class Batch extends FrameCollector {
+  addQuestion(number: number, question: Question): void {
+    writeQuestion(this.writer.varint(number).uint8(TYPES.indexOf(question.type)), question);
+  }
+
+  /** Adds a message for the subscription request with that number. */
+  addMessage(number: number, { channel, data }: Message): void {
+    this.writer.varint(number).lengthAndBytes(channel).lengthAndBytes(data);
+  }
+
+  addAnswer(number: number, { numbers, names, failure }: Answer): void {
+    this.writer.varint(number).varint(numbers.length);
+    for (const one of numbers) this.writer.varint(one);
+    writeNames(this.writer, names);
+    this.writer.lengthAndBytes(Buffer.from(failure?.code ?? ''));
+    if (failure !== undefined) this.writer.lengthAndBytes(Buffer.from(failure.message));
+  }
+}
+
+/**
+ * Decodes requests, whose bytes are views of `payload`.
+ * @throws LinkFault
+ */
+export function questionsIn(payload: Uint8Array): readonly (readonly [number, Question])[] {
+  return numberedIn(payload, readQuestion);
+}
+
+/** @throws LinkFault */
+export function answersIn(payload: Uint8Array): readonly (readonly [number, Answer])[] {
+  return numberedIn(payload, (reader) => {
+    const numbers = Array.from({ length: countIn(reader) }, () => reader.varint());
+    const names = readNames(reader);
+    const code = textIn(reader);
+    if (code === '') return { numbers, names };
+    const failure = new DcacheError(isErrorCode(code) ? code : 'OUTCOME_UNKNOWN', textIn(reader));
+    return { numbers, names, failure };
+  });
+}
+
+/**
+ * Decodes messages, whose bytes are views of `payload`.
+ * @throws LinkFault
+ */
+export function messagesIn(payload: Uint8Array): readonly (readonly [number, Message])[] {
+  return numberedIn(payload, (reader) => new Message(false, reader.lengthAndBytes(), reader.lengthAndBytes()));
+}
+
+function textIn(reader: ByteReader): string {
+  return Buffer.from(reader.lengthAndBytes()).toString();
+}
+
+/** Reads an item count and checks it against the remaining input, since each item takes at least one byte. */
+function countIn(reader: ByteReader): number {
+  const count = reader.varint();
+  if (count > reader.remaining) throw new MalformedBytes(`${count} items in ${reader.remaining} bytes`);
+  return count;
+}
+
+function writeQuestion(writer: ByteWriter, question: Question): ByteWriter {
+  switch (question.type) {
+    case 'publish':
+      return writer.uint8(Number(question.isSharded)).lengthAndBytes(question.channel).lengthAndBytes(question.data);
+    case 'count':
+      return writeNames(writer.uint8(SUBJECTS.indexOf(question.subject)), question.names);
+    case 'names':
+      return writer.uint8(SUBJECTS.indexOf(question.subject));
+    case 'hear':
+      return writer.lengthAndBytes(Buffer.from(question.address));
+    case 'turn': {
+      const { id, sinceMs, isBack, reserves, kind, key } = question.ticket;
+      writer
+        .varint(id)
+        .varint(sinceMs)
+        .uint8(Number(isBack) | (RESERVES.indexOf(reserves) << 1));
+      return writer.lengthAndBytes(Buffer.from(kind)).lengthAndBytes(key);
+    }
+    case 'notify':
+    case 'notifies':
+      return writer.lengthAndBytes(Buffer.from(question.letters));
+    case 'track':
+    case 'untrack':
+    case 'prefixes':
+    case 'changed':
+      return writeNames(writer, question.names);
+    case 'listen':
+      return writer.uint8(SUBJECTS.indexOf(question.subject)).lengthAndBytes(question.name);
+    case 'unlisten':
+    case 'leave':
+      return writer.varint(question.number);
+  }
+}
+
+function readQuestion(reader: ByteReader): Question {
+  const type = TYPES[reader.uint8()];
+  switch (type) {
+    case 'publish':
+      return {
+        type,
+        isSharded: reader.uint8() === 1,
+        channel: reader.lengthAndBytes(),
+        data: reader.lengthAndBytes(),
+      };
+    case 'count':
+      return { type, subject: readSubject(reader), names: readNames(reader) };
+    case 'names':
+      return { type, subject: readSubject(reader) };
+    case 'hear':
+      return { type, address: textIn(reader) };
+    case 'turn': {
+      const [id, sinceMs, flags] = [reader.varint(), reader.varint(), reader.uint8()];
+      const [isBack, reserves] = [(flags & 1) === 1, RESERVES[flags >> 1]];
+      return { type, ticket: { id, sinceMs, isBack, reserves, kind: textIn(reader), key: reader.lengthAndBytes() } };
+    }
+    case 'notify':
+    case 'notifies':
+      return { type, letters: textIn(reader) };
+    case 'track':
+    case 'untrack':
+    case 'prefixes':
+    case 'changed':
+      return { type, names: readNames(reader) };
+    case 'listen':
+      return { type, subject: readSubject(reader), name: reader.lengthAndBytes() };
+    case 'unlisten':
+    case 'leave':
+      return { type, number: reader.varint() };
+    default:
+      throw new MalformedBytes('a question of an unknown type');
+  }
+}
+
+function readSubject(reader: ByteReader): Subject {
+  const subject = SUBJECTS[reader.uint8()];
+  if (subject === undefined) throw new MalformedBytes('an unknown kind of channel');
+  return subject;
+}
+
+function writeNames(writer: ByteWriter, names: readonly Uint8Array[]): ByteWriter {
+  writer.varint(names.length);
+  for (const name of names) writer.lengthAndBytes(name);
+  return writer;
+}
+
+function readNames(reader: ByteReader): readonly Uint8Array[] {
+  return Array.from({ length: countIn(reader) }, () => reader.lengthAndBytes());
+}
+
+function numberedIn<Item>(payload: Uint8Array, read: (reader: ByteReader) => Item): (readonly [number, Item])[] {
+  return itemsIn(payload, (reader, number) => [number, read(reader)] as const);
+}

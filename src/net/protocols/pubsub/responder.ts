@@ -1,0 +1,73 @@
+/**
+ * This module is the responding end of a Pub/Sub link. Requests are processed in the order in which they were written.
+ */
+import { asDcacheError } from '../../../base/errors.js';
+import { type Frame, type LinkFault, unexpectedFrame } from '../../link/frame.js';
+import type { Link, LinkProtocol, LinkLimits, LinkEnd } from '../../link/link.js';
+import type { Message } from './channels.js';
+import { type Answer, Batch, type Question, questionsIn, PUBSUB_LIMITS } from './questions.js';
+
+export interface AnsweringDeps {
+  readonly link: Link;
+  readonly maxPayloadBytes?: number | undefined;
+  /** Handles a request. It may throw, or reject with, a DcacheError. */
+  answer(question: Question, number: number): Answer | Promise<Answer>;
+  /** Called once when the link closes. */
+  onClosed(fault: LinkFault | undefined): void;
+}
+
+export class PubSubResponder implements LinkProtocol {
+  readonly limits: LinkLimits;
+  private readonly deps: AnsweringDeps;
+  private readonly answers = new Batch('answers');
+  private readonly messages = new Batch('messages');
+
+  constructor(deps: AnsweringDeps) {
+    this.limits = { ...PUBSUB_LIMITS, maxPayloadBytes: deps.maxPayloadBytes ?? PUBSUB_LIMITS.maxPayloadBytes };
+    this.deps = deps;
+  }
+
+  onFrames(frames: readonly Frame[]): boolean {
+    for (const { type, payload } of frames) {
+      if (type !== 'requests') throw unexpectedFrame(type);
+      for (const [number, question] of questionsIn(payload)) this.take(number, question);
+    }
+    return true;
+  }
+
+  onClosed({ fault }: LinkEnd): void {
+    this.deps.onClosed(fault);
+  }
+
+  /**
+   * Sends a published message.
+   * @param number The number of the subscription request.
+   */
+  deliver(number: number, message: Message): void {
+    this.messages.addMessage(number, message);
+    this.deps.link.onBatched(this.messages.bytes);
+  }
+
+  private take(number: number, question: Question): void {
+    const refuse = (error: unknown): void =>
+      this.add(number, { numbers: [], names: [], failure: asDcacheError(error) });
+    try {
+      const answer = this.deps.answer(question, number);
+      if (answer instanceof Promise) answer.then((found) => this.add(number, found), refuse);
+      else this.add(number, answer);
+    } catch (error) {
+      refuse(error);
+    }
+  }
+
+  private add(number: number, answer: Answer): void {
+    this.answers.addAnswer(number, answer);
+    this.deps.link.onBatched(this.answers.bytes);
+  }
+
+  /** Sends replies first, so that a subscription is confirmed before its first message. */
+  flush(): void {
+    this.deps.link.sendBatch(this.answers);
+    this.deps.link.sendBatch(this.messages);
+  }
+}

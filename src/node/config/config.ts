@@ -1,0 +1,362 @@
+/**
+ * Resolves a node's configuration. Options from the command line, the environment and a configuration file become one
+ * validated NodeConfig, or an error that names the option, its value and the allowed values.
+ */
+import type { CompressionOptions } from '../../actors/compression/compression.js';
+import type { CompressionRules } from '../../actors/compression/packed-writes.js';
+import type { ControlTimings } from '../../actors/control/control-options.js';
+import type { SnapshotPolicy } from '../../actors/control/snapshots/snapshot-keeper.js';
+import { isLoopback, parseAddress } from '../../base/address.js';
+import { DcacheError } from '../../base/errors.js';
+import { isMode, isNodeId, type Mode, MODES, type NodeId } from '../../base/ids.js';
+import { isLogLevel, type LogLevel } from '../../base/log.js';
+import {
+  DEFAULT_MODE,
+  DEFAULT_NODES,
+  defaultDataFolder,
+  defaultFounders,
+  MAX_DEFAULT_NODES,
+  defaultNode,
+} from '../../core/cluster/default-layout.js';
+import type { Founder } from '../../core/cluster/membership/node-identity.js';
+import { nearestPolicyHint, POLICIES, policyNamed } from '../../core/store/reclaim/eviction-policy.js';
+import type { MemoryRules } from '../../core/store/reclaim/memory-cap.js';
+import type { CertificateFiles } from '../../net/security/certificates.js';
+import { type ConnectionBudget, planConnections } from '../../net/security/connection-limits.js';
+import type { NodeProof, SecurityOptions } from '../../net/security/node-security.js';
+import { LOG_FORMATS, type LogFormat } from '../../platform/system/logger.js';
+import { type MachineLimits, NO_LIMITS } from '../../platform/system/machine-limits.js';
+import { tryDictionaryInWorker } from '../../platform/threads/dictionary-trainer/dictionary-trainer.js';
+import { type Cgroup, derivedLimitBytes, DerivedMemoryRules } from '../memory/memory-limit.js';
+import { defaultPortStep, type MachineConfig, planWorker, resolveWorkers } from '../workers/worker-options.js';
+import { resolveDataDir } from './data-dir.js';
+import { type EccConfig, minMemoryBytes, refuseEccOptions, resolveCode, resolveEcc } from './ecc-config.js';
+import type { NodeOptions } from './node-options.js';
+import { address, invalid, InvalidOption, parseBytes, whole } from './option-checks.js';
+import { type RedisPortsConfig, resolveRedisPorts } from './redis-port-config.js';
+import { SETTING_NAMES, settingOf, SETTINGS } from './settings.js';
+
+export interface NodeConfig extends RedisPortsConfig {
+  readonly mode: Mode;
+  readonly nodeId: NodeId;
+  /** Undefined unless the node is one of several workers. */
+  readonly machine?: MachineConfig | undefined;
+  readonly founders: readonly Founder[];
+  readonly clientListen: string;
+  readonly controlListen: string;
+  /** Undefined if the HTTP port is disabled. */
+  readonly httpListen: string | undefined;
+  /** The host advertised to others, together with the ports of the listen addresses. */
+  readonly advertiseHost: string;
+  readonly dataFolder: string;
+  /** Whether this node replaces the member of the same name, even if that one had another address. */
+  readonly replaces: boolean;
+  readonly logLevel: LogLevel;
+  readonly logFormat: LogFormat;
+  readonly timings: ControlTimings;
+  readonly snapshots: SnapshotPolicy;
+  /** A `DerivedMemoryRules`, whose limit may rise, unless `--max-memory` is given. */
+  readonly memoryRules: MemoryRules;
+  /** The node's cgroup, or undefined if it does not limit memory. */
+  readonly cgroup: Cgroup | undefined;
+  readonly connections: ConnectionBudget;
+  readonly compression: CompressionRules;
+  /** Undefined if connections are plaintext and every caller is trusted. */
+  readonly security: SecurityOptions | undefined;
+  /** Whether remote Redis clients are served in plaintext without authentication. */
+  readonly isInsecure: boolean;
+  readonly redisHangsUp: boolean;
+  /** Undefined in raft mode. */
+  readonly ecc: EccConfig | undefined;
+}
+
+const MAX_BASE_PORT = 64_900;
+/** Below this limit, the fixed overhead of a store leaves almost no memory for values. */
+export const MIN_MAX_MEMORY_BYTES = 1024 ** 2;
+/** The most memory that one store can address. */
+export const MAX_MAX_MEMORY_BYTES = 16 * 1024 ** 3;
+
+/**
+ * Validates the options and applies defaults. Throws CONFIG_INVALID.
+ * @param placeNumber The node of the default layout that supplies defaults for omitted options.
+ */
+export function resolveConfig(options: NodeOptions, placeNumber: number, limits = NO_LIMITS): NodeConfig {
+  try {
+    return resolveWithWorkers(withPlainWords(options), placeNumber, limits);
+  } catch (error) {
+    throw error instanceof InvalidOption ? error.named(options.origins ?? {}) : error;
+  }
+}
+
+/** Normalises the case of case-insensitive values, such as ECC or Info. */
+function withPlainWords(options: NodeOptions): NodeOptions {
+  const words = SETTING_NAMES.filter((name) => settingOf(name).anyCase);
+  const given = words.flatMap((name) => {
+    const value = options[name];
+    return typeof value === 'string' ? [[name, value.trim().toLowerCase()]] : [];
+  });
+  return { ...options, ...(Object.fromEntries(given) as Partial<NodeOptions>) };
+}
+
+function resolveWithWorkers(options: NodeOptions, placeNumber: number, limits: MachineLimits): NodeConfig {
+  const config = resolve(options, placeNumber, limits);
+  const { workers = 1, peers = [] } = options;
+  if (workers === 1) return config;
+  const { nodeId: id, dataFolder, founders } = config;
+  const machine = { id, workers, dataFolder };
+  const portStep = peers.length === 0 ? defaultPortStep(workers, Math.max(placeNumber, founders.length)) : 1;
+  const worker = planWorker(options, machine, defaultNode(placeNumber, basePortOf(options)), portStep);
+  return { ...resolve(worker.options, placeNumber + worker.portOffset, limits), founders, machine };
+}
+
+function resolve(options: NodeOptions, placeNumber: number, limits: MachineLimits): NodeConfig {
+  const basePort = basePortOf(options);
+  const defaults = defaultNode(placeNumber, basePort);
+  const mode = resolveMode(options.mode);
+  const nodeId = options.id ?? defaults.nodeId;
+  if (!isNodeId(nodeId)) {
+    throw invalid('id', nodeId, 'up to 32 lower-case letters, digits and dashes, starting with a letter');
+  }
+  const clientListen = address('listen', options.listen ?? defaults.clientListen);
+  const controlListen = address('controlListen', options.controlListen ?? defaults.controlListen);
+  const httpText = options.httpListen ?? defaults.httpListen;
+  const httpListen = httpText === 'off' ? undefined : address('httpListen', httpText, 'host:port, or off');
+  const advertiseHost = resolveAdvertisedHost(options.advertiseHost, clientListen);
+  const logLevel = options.logLevel ?? SETTINGS.logLevel.default;
+  if (!isLogLevel(logLevel)) throw invalid('logLevel', logLevel, 'debug, info, warn, error or fatal');
+  const logFormat = options.logFormat ?? SETTINGS.logFormat.default;
+  if (!isLogFormat(logFormat)) throw invalid('logFormat', logFormat, LOG_FORMATS.join(', '));
+  const timings = resolveTimings(options);
+  const founders = resolveFounders(options, nodesOf(options), nodeId, controlListen);
+  // The nodes of the default layout run on one machine, usually as children of one `cluster start`.
+  const nodesHere =
+    ((options.peers ?? []).length === 0 ? founders.length : 1) * resolveWorkers(options, founders.length);
+  const cgroup = limits.memoryBytes === Infinity ? undefined : { limitBytes: limits.memoryBytes, nodes: nodesHere };
+  const memoryRules = resolveMemoryRules(options, founders.length, cgroup);
+  const withZone = { ...options, zone: options.zone ?? advertiseHost };
+  if (mode === 'raft') refuseEccOptions(options);
+  return {
+    mode,
+    nodeId,
+    founders,
+    clientListen,
+    controlListen,
+    httpListen,
+    ...resolveRedisPorts(options, defaults, advertiseHost),
+    advertiseHost,
+    dataFolder:
+      options.dataDir === undefined ? defaultDataFolder(mode, nodeId, basePort) : resolveDataDir(options.dataDir),
+    replaces: options.replace ?? false,
+    logLevel,
+    logFormat,
+    timings,
+    snapshots: {
+      minLogBytes: whole('snapshotBytes', options.snapshotBytes ?? SETTINGS.snapshotBytes.default, 4096, 2 ** 40),
+      keptEntries: whole('keptEntries', options.keptEntries ?? SETTINGS.keptEntries.default, 0, 2 ** 32),
+    },
+    memoryRules,
+    cgroup,
+    connections: planConnections(limits.openFiles),
+    compression: resolveCompression(options),
+    security: resolveSecurity(options),
+    redisHangsUp: options.redisHangUp ?? false,
+    isInsecure: options.insecure ?? false,
+    ecc: mode === 'raft' ? undefined : resolveEcc(withZone, founders.length, defaults.dataListen, timings, memoryRules),
+  };
+}
+
+/** Returns the base port, bounded so that the last node's highest port is still valid. Throws CONFIG_INVALID. */
+export function basePortOf({ basePort = SETTINGS.basePort.default }: Pick<NodeOptions, 'basePort'>): number {
+  return whole('basePort', basePort, 1_023, MAX_BASE_PORT);
+}
+
+/** Throws CONFIG_INVALID for an unknown mode. */
+export function resolveMode(text: string = DEFAULT_MODE): Mode {
+  if (!isMode(text)) throw invalid('mode', text, MODES.join(' or '));
+  return text;
+}
+
+/** Returns the number of founding members of the default layout. Throws CONFIG_INVALID. */
+export function nodesOf({ mode, nodes, k, m }: Pick<NodeOptions, 'mode' | 'nodes' | 'k' | 'm'>): number {
+  const known = resolveMode(mode);
+  const isCode = known === 'ecc' && k !== undefined && m !== undefined && k > 0;
+  // ecc-config.ts reports a k of 0 as such, and not as a derived number of nodes.
+  const needed = isCode ? k + m : DEFAULT_NODES[known];
+  return whole('nodes', nodes ?? needed, 1, MAX_DEFAULT_NODES);
+}
+
+function resolveFounders(
+  options: NodeOptions,
+  nodes: number,
+  nodeId: string,
+  controlListen: string,
+): readonly Founder[] {
+  if (options.peers === undefined || options.peers.length === 0) {
+    return defaultFounders(nodes, basePortOf(options)).map((founder) =>
+      founder.nodeId === nodeId ? { ...founder, controlAddress: controlListen } : founder,
+    );
+  }
+  if (options.nodes !== undefined)
+    throw new DcacheError('CONFIG_INVALID', '--nodes and --peers are mutually exclusive: --peers names all nodes');
+  const founders = options.peers.map(parsePeer);
+  const names = new Set(founders.map((founder) => founder.nodeId));
+  if (names.size < founders.length) throw new DcacheError('CONFIG_INVALID', '--peers names a node twice');
+  if (founders.length > MAX_DEFAULT_NODES)
+    throw new DcacheError(
+      'CONFIG_INVALID',
+      `--peers names ${founders.length} nodes, at most ${MAX_DEFAULT_NODES} are allowed`,
+    );
+  return founders;
+}
+
+function parsePeer(text: string): Founder {
+  const [nodeId = '', controlAddress = '', ...rest] = text.split('=');
+  if (!isNodeId(nodeId) || parseAddress(controlAddress) === undefined || rest.length > 0) {
+    throw invalid('peers', text, 'id=host:port with the control port of the node, like n1=10.0.0.1:7201');
+  }
+  return { nodeId, controlAddress };
+}
+
+/** Returns the host to advertise. A wildcard address is rejected, since others cannot connect to it. */
+function resolveAdvertisedHost(given: string | undefined, clientListen: string): string {
+  const host = given ?? parseAddress(clientListen)?.host ?? '';
+  if (host === '0.0.0.0' || host === '::') {
+    throw new DcacheError(
+      'CONFIG_INVALID',
+      `listening on ${host} needs --advertise-host, the name or address by which the others reach this node`,
+    );
+  }
+  return host.includes(':') && !host.startsWith('[') ? `[${host}]` : host;
+}
+
+function resolveTimings(options: NodeOptions): ControlTimings {
+  const tickMs = whole('tickMs', options.tickMs ?? SETTINGS.tickMs.default, 5, 10_000);
+  const heartbeatTicks = whole('heartbeatTicks', options.heartbeatTicks ?? SETTINGS.heartbeatTicks.default, 1, 1_000);
+  const electionTicks = whole('electionTicks', options.electionTicks ?? SETTINGS.electionTicks.default, 2, 10_000);
+  if (electionTicks < 2 * heartbeatTicks) {
+    throw new DcacheError(
+      'CONFIG_INVALID',
+      `election-ticks (${electionTicks}) must be at least twice heartbeat-ticks (${heartbeatTicks})`,
+    );
+  }
+  const hangMs = whole(
+    'hangMs',
+    options.hangMs ?? Math.max(SETTINGS.hangMs.default, 4 * electionTicks * tickMs),
+    100,
+    600_000,
+  );
+  if (hangMs < 2 * electionTicks * tickMs) {
+    throw new DcacheError(
+      'CONFIG_INVALID',
+      `hang-ms (${hangMs}) must be at least twice the election timeout (${electionTicks * tickMs} ms)`,
+    );
+  }
+  return { tickMs, heartbeatTicks, electionTicks, hangMs };
+}
+
+function resolveMemoryRules(options: NodeOptions, nodes: number, cgroup: Cgroup | undefined): MemoryRules {
+  const { eviction = 'noeviction', workers = 1 } = options;
+  const policy = policyNamed(eviction);
+  if (policy === undefined) throw invalid('eviction', eviction, POLICIES.join(', ') + nearestPolicyHint(eviction));
+  const text = String(options.maxMemory ?? SETTINGS.maxMemory.default);
+  if (text === 'auto' && cgroup !== undefined) {
+    const derived = derivedLimitBytes(cgroup);
+    const maxBytes =
+      resolveMode(options.mode) === 'raft'
+        ? Math.min(derived, MAX_MAX_MEMORY_BYTES)
+        : Math.max(derived, minMemoryBytes(resolveCode(options, nodes)));
+    return new DerivedMemoryRules({ maxBytes, policy }, cgroup);
+  }
+  const isOff = text === 'off' || text === 'auto';
+  const maxBytes = isOff ? Infinity : Math.floor((parseBytes(text) ?? 0) / workers);
+  if (maxBytes < MIN_MAX_MEMORY_BYTES || (!isOff && maxBytes > MAX_MAX_MEMORY_BYTES)) {
+    throw invalid(
+      'maxMemory',
+      text,
+      `bytes from ${workers}mb to ${16 * workers}gb, like 512mb, 2gb or 1073741824, or off, or auto`,
+    );
+  }
+  if (maxBytes === Infinity && policy !== 'noeviction') {
+    throw invalid('eviction', eviction, 'noeviction unless --max-memory sets a limit: nothing would ever be evicted');
+  }
+  return { maxBytes, policy };
+}
+
+function resolveCompression({ compression, compressionExcept = [] }: NodeOptions): CompressionRules {
+  const word = compression ?? SETTINGS.compression.default;
+  if (word !== 'on' && word !== 'off') throw invalid('compression', word, 'on or off');
+  if (compressionExcept.includes('')) throw invalid('compressionExcept', '', 'key prefixes, like session: or csrf:');
+  return { isOn: word === 'on', exceptPrefixes: compressionExcept.map((prefix) => new TextEncoder().encode(prefix)) };
+}
+
+function isLogFormat(text: string): text is LogFormat {
+  return (LOG_FORMATS as readonly string[]).includes(text);
+}
+
+/** Returns whether the node can be reached from other machines. */
+export function isExposed(config: NodeConfig): boolean {
+  const { clientListen, controlListen, redis, redisCluster, redisSentinel, ecc } = config;
+  const data = ecc === undefined ? [] : [ecc.dataListen];
+  const listens = [clientListen, controlListen, ...data, redis?.listen, redisCluster?.listen, redisSentinel?.listen];
+  return listens.some((text = '127.0.0.1:0') => !isLoopback(parseAddress(text)?.host ?? ''));
+}
+
+/**
+ * Derives the security settings of a node's ports from its options. Returns undefined if nothing is protected. Throws
+ * CONFIG_INVALID.
+ */
+function resolveSecurity(options: NodeOptions): SecurityOptions | undefined {
+  const clients = filesOf('tls', options.tlsCert, options.tlsKey, options.tlsCa);
+  const ofNodes = filesOf('node-tls', options.nodeTlsCert, options.nodeTlsKey, options.nodeTlsCa);
+  const nodes = proofOf(options.clusterSecretFile, clients, ofNodes);
+  const mode = options.tlsMode ?? (nodes === undefined ? 'off' : 'require');
+  if (mode !== 'off' && mode !== 'prefer' && mode !== 'require')
+    throw invalid('tlsMode', mode, 'off, prefer or require');
+  if (mode === 'off') return undefined;
+  if (nodes === undefined) {
+    const remedy = 'give --cluster-secret-file, or --tls-cert, --tls-key and --tls-ca';
+    throw new DcacheError(
+      'CONFIG_INVALID',
+      `--tls-mode ${mode} needs credentials with which nodes authenticate each other: ${remedy}`,
+    );
+  }
+  return { takesPlain: mode === 'prefer', clients, nodes };
+}
+
+/** Collects the certificate files. A certificate without its key, or the reverse, is an error. */
+function filesOf(
+  flag: string,
+  cert: string | undefined,
+  key: string | undefined,
+  ca: string | undefined,
+): CertificateFiles | undefined {
+  if (cert === undefined && key === undefined && ca === undefined) return undefined;
+  if (cert === undefined || key === undefined) {
+    throw new DcacheError('CONFIG_INVALID', `--${flag}-cert and --${flag}-key are required together`);
+  }
+  return { cert, key, ca };
+}
+
+function proofOf(
+  secretFile: string | undefined,
+  clients: CertificateFiles | undefined,
+  ofNodes: CertificateFiles | undefined,
+): NodeProof | undefined {
+  if (secretFile !== undefined) {
+    if (ofNodes === undefined) return { by: 'secret', file: secretFile };
+    throw new DcacheError('CONFIG_INVALID', '--cluster-secret-file and --node-tls-cert are mutually exclusive');
+  }
+  const files = ofNodes ?? clients;
+  if (files === undefined) return undefined;
+  if (files.ca === undefined) {
+    const flag = ofNodes === undefined ? '--tls-ca' : '--node-tls-ca';
+    const remedy = `give ${flag}, the CA of their certificates, or --cluster-secret-file`;
+    throw new DcacheError('CONFIG_INVALID', `TLS requires that nodes can authenticate each other: ${remedy}`);
+  }
+  return { by: 'certificate', files: { ...files, ca: files.ca }, hasOwnAuthority: ofNodes !== undefined };
+}
+
+/** Returns this node's compression options for the configured rules. */
+export function compressionOf(rules: CompressionRules): CompressionOptions {
+  return { rules, random: Math.random, tryDictionary: tryDictionaryInWorker };
+}

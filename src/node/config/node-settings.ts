@@ -1,0 +1,248 @@
+/**
+ * Derives a node's live settings from its configuration and the registry entries `config:NAME`, which take precedence
+ * (docs/internals/storage.md, I48). Values are validated before they are proposed, so applying them never fails.
+ */
+import type { CompressionRules } from '../../actors/compression/packed-writes.js';
+import { DcacheError } from '../../base/errors.js';
+import type { RegistryEntry } from '../../core/cluster/membership/registry.js';
+import {
+  type EvictionPolicy,
+  nearestPolicyHint,
+  policyNamed,
+  REDIS_POLICY_NAMES,
+} from '../../core/store/reclaim/eviction-policy.js';
+import type { MemoryRules } from '../../core/store/reclaim/memory-cap.js';
+import {
+  isLiveSetting,
+  LIVE_SETTINGS,
+  type LiveSetting,
+  type LiveSettings,
+  type SettingChanges,
+} from '../../service/live-settings.js';
+import { SLOW_MS } from '../../service/reports/activity/slow-requests.js';
+import { derivedLimitBytes, USUAL_OVERHEAD_BYTES } from '../memory/memory-limit.js';
+import { MAX_MAX_MEMORY_BYTES, MIN_MAX_MEMORY_BYTES, type NodeConfig } from './config.js';
+import { minMemoryBytes } from './ecc-config.js';
+import { parseBytes } from './option-checks.js';
+
+const PREFIX = 'config:';
+/** This entry outlives a reset of `maxmemory`, as data that exceeds the nodes' own limits may. */
+const LIMIT_WAS_SET = 'config:maxmemory-was-set';
+const KIB = 1024;
+const MIB = 1024 ** 2;
+
+type OwnSettings = Pick<NodeConfig, 'memoryRules' | 'compression' | 'cgroup' | 'ecc' | 'machine'>;
+type Propose = (entries: readonly RegistryEntry[]) => Promise<void>;
+/** A value in its stored form, or why there is none. */
+type Parsed = string | { readonly problem: string };
+
+class LiveMemoryRules implements MemoryRules {
+  policy: EvictionPolicy;
+  ceilingBytes: number | undefined;
+  /** The limit that is set for the cluster, if any. */
+  overrideBytes: number | undefined;
+  private readonly own: MemoryRules;
+
+  constructor(own: MemoryRules) {
+    this.own = own;
+    this.policy = own.policy;
+  }
+
+  /** The node's own limit is not copied, because a derived one may rise. */
+  get maxBytes(): number {
+    return this.overrideBytes ?? this.own.maxBytes;
+  }
+}
+
+export class NodeSettings implements LiveSettings {
+  overrides: LiveSettings['overrides'] = {};
+  /** The value of `min-replicas-to-write`. Read-only for other classes. */
+  minReplicas = 0;
+  /** The time at which `pause-expiry` was switched on, in ms since 1970. Read-only for other classes. */
+  pausedSinceMs: number | undefined;
+  private readonly memory: LiveMemoryRules;
+  private readonly packing: CompressionRules & { isOn: boolean };
+  private readonly own: OwnSettings;
+  private readonly propose: Propose;
+  private readonly listeners = new Set<() => void>();
+
+  constructor(own: OwnSettings, propose: Propose) {
+    this.own = own;
+    this.propose = propose;
+    this.memory = new LiveMemoryRules(own.memoryRules);
+    this.packing = { ...own.compression };
+  }
+
+  /** The object changes in place. */
+  get memoryRules(): MemoryRules {
+    return this.memory;
+  }
+
+  /** The object changes in place. */
+  get compression(): CompressionRules {
+    return this.packing;
+  }
+
+  /** Whether the cluster has, or once had, a memory limit that overrides the flags. */
+  get wasLimitSet(): boolean {
+    return this.memory.ceilingBytes !== undefined;
+  }
+
+  /** The threshold of the slow log, or Infinity if it is disabled. */
+  get slowMs(): number {
+    const micros = Number(this.values['slowlog-log-slower-than']);
+    return micros < 0 ? Infinity : micros / 1000;
+  }
+
+  get ownLimitBytes(): number {
+    return this.memory.maxBytes === Infinity ? 0 : this.memory.maxBytes;
+  }
+
+  get values(): LiveSettings['values'] {
+    const { policy } = this.memory;
+    return {
+      maxmemory: String(this.machineLimitBytes),
+      'maxmemory-policy': REDIS_POLICY_NAMES[policy],
+      'slowlog-log-slower-than': this.overrides['slowlog-log-slower-than'] ?? String(SLOW_MS * 1000),
+      timeout: this.overrides.timeout ?? '0',
+      'min-replicas-to-write': String(this.minReplicas),
+      compression: this.packing.isOn ? 'on' : 'off',
+      'pause-expiry': this.overrides['pause-expiry'] ?? 'no',
+    };
+  }
+
+  /** Adopts the registry's entries. Call it before the store receives the events that follow them in the log. */
+  onRegistry(entries: readonly RegistryEntry[] = []): void {
+    const overrides: Partial<Record<LiveSetting, string>> = {};
+    for (const [key, value] of entries) {
+      const name = key.slice(PREFIX.length);
+      if (key.startsWith(PREFIX) && isLiveSetting(name)) overrides[name] = value;
+    }
+    const wasLimitSet = overrides.maxmemory !== undefined || entries.some(([key]) => key === LIMIT_WAS_SET);
+    const isSame = LIVE_SETTINGS.every((name) => overrides[name] === this.overrides[name]);
+    if (isSame && wasLimitSet === this.wasLimitSet) return;
+    this.overrides = overrides;
+    this.minReplicas = Number(overrides['min-replicas-to-write'] ?? 0);
+    this.pausedSinceMs = overrides['pause-expiry'] === undefined ? undefined : Number(overrides['pause-expiry']);
+    const { memory, own, ceilingBytes } = this;
+    const { maxmemory, compression, 'maxmemory-policy': policy = '' } = overrides;
+    memory.ceilingBytes = wasLimitSet ? ceilingBytes : undefined;
+    if (maxmemory === undefined) memory.overrideBytes = undefined;
+    else memory.overrideBytes = maxmemory === '0' ? Infinity : Math.min(this.shareOf(Number(maxmemory)), ceilingBytes);
+    memory.policy = policyNamed(policy) ?? own.memoryRules.policy;
+    this.packing.isOn = compression === undefined ? own.compression.isOn : compression === 'on';
+    for (const listener of this.listeners) listener();
+  }
+
+  subscribe(listener: () => void): () => void {
+    this.listeners.add(listener);
+    return () => void this.listeners.delete(listener);
+  }
+
+  problemOf(name: LiveSetting, text: string): string | undefined {
+    const parsed = this.parse(name, text.toLowerCase());
+    return typeof parsed === 'string' ? undefined : parsed.problem;
+  }
+
+  async change(changes: SettingChanges): Promise<void> {
+    const entries = Object.entries(changes).map(([name, text]): RegistryEntry => {
+      if (!isLiveSetting(name)) {
+        throw new DcacheError('INVALID_ARGUMENT', `${name} is not one of the settings ${LIVE_SETTINGS.join(', ')}`);
+      }
+      const parsed = text === '' ? '' : this.parse(name, text.toLowerCase());
+      if (typeof parsed !== 'string') throw new DcacheError('INVALID_ARGUMENT', `${name}: ${parsed.problem}`);
+      return [PREFIX + name, parsed];
+    });
+    if ((changes.maxmemory ?? '') !== '') entries.push([LIMIT_WAS_SET, 'yes']);
+    await this.propose(entries);
+  }
+
+  private get workers(): number {
+    return this.own.machine?.workers ?? 1;
+  }
+
+  /** The limit of all workers together, with the remainder that dividing it has dropped. */
+  private get machineLimitBytes(): number {
+    const { ownLimitBytes, workers } = this;
+    const sum = ownLimitBytes * workers;
+    const given = [Number(this.overrides.maxmemory), Math.ceil(sum / KIB) * KIB];
+    return given.find((bytes) => Math.floor(bytes / workers) === ownLimitBytes) ?? sum;
+  }
+
+  /** Returns this node's part of a machine's limit. A machine with another number of workers may have validated it. */
+  private shareOf(bytes: number): number {
+    return Math.min(Math.max(Math.floor(bytes / this.workers), this.minBytes), MAX_MAX_MEMORY_BYTES);
+  }
+
+  private get minBytes(): number {
+    return this.own.ecc === undefined ? MIN_MAX_MEMORY_BYTES : minMemoryBytes(this.own.ecc);
+  }
+
+  /** The highest limit that fits the cgroup, or that the operator has accepted for this node anyway. */
+  private get ceilingBytes(): number {
+    const { cgroup, memoryRules } = this.own;
+    if (cgroup === undefined) return Infinity;
+    const fitting = Math.floor(cgroup.limitBytes / cgroup.nodes - USUAL_OVERHEAD_BYTES);
+    return Math.max(fitting, derivedLimitBytes(cgroup), memoryRules.maxBytes);
+  }
+
+  private parse(name: LiveSetting, text: string): Parsed {
+    switch (name) {
+      case 'maxmemory':
+        return this.parseLimit(text);
+      case 'maxmemory-policy':
+        return parsePolicy(text);
+      case 'slowlog-log-slower-than':
+        return parseInteger(text, -1, 'microseconds');
+      case 'timeout':
+        return parseInteger(text, 0, 'seconds');
+      case 'min-replicas-to-write':
+        return this.parseMinReplicas(text);
+      case 'pause-expiry':
+        return this.parsePause(text);
+      case 'compression':
+        if (text === 'on' || text === 'yes') return 'on';
+        return text === 'off' || text === 'no' ? 'off' : { problem: 'argument must be on or off' };
+    }
+  }
+
+  /** A pause keeps its start, because a later one would let the stores' clocks catch up. */
+  private parsePause(text: string): Parsed {
+    const since = this.overrides['pause-expiry'];
+    if (text === 'yes' || text === since) return since ?? String(Date.now());
+    return text === 'no' ? '' : { problem: 'argument must be yes or no' };
+  }
+
+  private parseMinReplicas(text: string): Parsed {
+    const { ecc } = this.own;
+    if (/^\d{1,3}$/.test(text) && Number(text) <= (ecc?.m ?? 0)) return String(Number(text));
+    if (ecc === undefined) return { problem: 'argument must be 0 in raft mode, where every write reaches a majority' };
+    return { problem: `argument must be an integer from 0 to ${ecc.m}, the number of parity shards` };
+  }
+
+  private parseLimit(text: string): Parsed {
+    const bytes = text === 'off' ? 0 : (parseBytes(text) ?? NaN);
+    const { workers } = this;
+    const [minBytes, ceilingBytes] = [this.minBytes * workers, this.ceilingBytes * workers];
+    if (bytes !== 0 && !(bytes >= minBytes && bytes <= MAX_MAX_MEMORY_BYTES * workers))
+      return {
+        problem: `argument must be a memory value from ${minBytes / MIB}mb to ${16 * workers}gb, or 0 for no limit`,
+      };
+    if (bytes > ceilingBytes)
+      return { problem: `this node's cgroup allows at most ${Math.floor(ceilingBytes / MIB)}mb` };
+    return String(bytes);
+  }
+}
+
+function parsePolicy(text: string): Parsed {
+  const policy = policyNamed(text);
+  if (policy !== undefined) return REDIS_POLICY_NAMES[policy];
+  return {
+    problem: `argument must be one of ${Object.values(REDIS_POLICY_NAMES).join(', ')}${nearestPolicyHint(text)}`,
+  };
+}
+
+function parseInteger(text: string, min: number, unit: string): Parsed {
+  if (/^-?\d{1,15}$/.test(text) && Number(text) >= min) return String(Number(text));
+  return { problem: `argument must be an integer of at least ${min}, in ${unit}` };
+}

@@ -1,0 +1,159 @@
+/** Samples the node's activity every few seconds and keeps a day of samples. */
+import type { DataPlane } from '../../actors/data/data-plane.js';
+import { errorFields, type Logger } from '../../base/log.js';
+import type { Counter } from '../../base/metrics.js';
+import type { Paced } from '../../base/paced.js';
+import { advanceTallies } from '../../core/store/segments/expiring-keys.js';
+import { LargestValues } from '../../core/store/segments/largest-values.js';
+import type { MetricsRecorder } from '../../platform/metrics/recorder.js';
+import { ownResidentBytes } from '../../platform/system/resident-memory.js';
+import type { Activity } from '../../service/reports/activity/activity.js';
+import { ClusterEvents } from '../../service/reports/activity/cluster-events.js';
+import { type Connected, countClients } from '../../service/reports/activity/connected-clients.js';
+import { EvictedKeys } from '../../service/reports/activity/evicted-keys.js';
+import { type ActivitySample, keptSamples, type NodeActivity } from '../../service/reports/activity/node-activity.js';
+import { BUSY_SPANS, SPAN_MS } from '../../service/reports/status/overview.js';
+import { BackgroundPass } from './background-pass.js';
+
+const MAX_HOT_KEYS = 32;
+
+export class ActivityWatch {
+  private readonly nodeId: string;
+  private readonly activity: Activity;
+  private readonly metrics: MetricsRecorder;
+  private readonly plane: Pick<DataPlane, 'stores' | 'storeStats' | 'currentView'>;
+  private readonly connected: () => readonly Connected[];
+  /** The log of cluster events, which callers must notify. */
+  readonly events = new ClusterEvents();
+  private readonly largest = new LargestValues();
+  private readonly evicted = new EvictedKeys();
+  private readonly largestPass: BackgroundPass;
+  private readonly tallyPass: BackgroundPass;
+  private readonly expirations: Counter;
+  private readonly raftEvictions: Counter;
+  private samples: readonly ActivitySample[] = [];
+  private taken = 0;
+  private takenAtMs = performance.now();
+  private evictions = 0;
+  private delays: readonly number[] = [];
+  private timer: NodeJS.Timeout | undefined;
+
+  /** @param connected Returns this node's clients, one entry per connection. */
+  constructor(
+    nodeId: string,
+    activity: Activity,
+    metrics: MetricsRecorder,
+    plane: Pick<DataPlane, 'stores' | 'storeStats' | 'currentView'>,
+    connected: () => readonly Connected[],
+    logger: Logger,
+  ) {
+    const onFailed = (error: unknown): void =>
+      logger.warn(errorFields(error), 'a statistics pass over the keys failed');
+    this.largestPass = new BackgroundPass(() => this.largest.pass(() => plane.stores), onFailed);
+    this.tallyPass = new BackgroundPass(() => this.tally(), onFailed);
+    metrics.gauge('connectedClients', {}, () => connected().length);
+    this.expirations = metrics.counter('expirations', {});
+    this.raftEvictions = metrics.counter('evictions', {});
+    this.connected = connected;
+    this.nodeId = nodeId;
+    this.activity = activity;
+    this.metrics = metrics;
+    this.plane = plane;
+  }
+
+  /** Starts sampling. All nodes sample at the same wall-clock times, so that their samples can be summed. */
+  start(): void {
+    const takeNext = (): void => {
+      this.take();
+      this.start();
+    };
+    this.timer = setTimeout(takeNext, SPAN_MS - (Date.now() % SPAN_MS)).unref();
+  }
+
+  stop(): void {
+    clearTimeout(this.timer);
+    this.largestPass.stop();
+    this.tallyPass.stop();
+  }
+
+  /** Counts a key that this node's store has removed by itself. */
+  onRemoved(reason: 'expire' | 'evict', record: { key(): Uint8Array }, isRaftMode: boolean): void {
+    this.activity.totals[reason === 'expire' ? 'expiredKeys' : 'evictedKeys']++;
+    // Metrics are summed over the nodes, and in raft mode all of them remove the key.
+    if (isRaftMode && this.plane.currentView?.role !== 'leader') return;
+    if (reason === 'expire') return this.expirations.add();
+    this.evicted.add(record);
+    // In ecc mode each group counts its evictions.
+    if (isRaftMode) this.raftEvictions.add();
+  }
+
+  /** @param withinMs Returns only samples from the last this many ms, or all if 0. */
+  report(withinMs: number): NodeActivity {
+    const nowMs = Date.now();
+    const sinceMs = withinMs === 0 ? 0 : nowMs - withinMs;
+    const { nodeId, activity, samples } = this;
+    this.largestPass.maybeStart();
+    return {
+      nodeId,
+      nowMs,
+      samples: samples.filter(({ endMs }) => endMs > sinceMs),
+      slow: activity.slowRequests.all,
+      busiest: activity.busyKeys.busiest,
+      spanning: activity.spanningKeys.busiest,
+      largest: this.largest.largest(this.plane.stores),
+      clients: countClients(this.connected()),
+      events: this.events.all,
+      evicted: this.evicted.report(),
+    };
+  }
+
+  private take(): void {
+    const nowMs = performance.now();
+    const lengthMs = Math.round(nowMs - this.takenAtMs);
+    this.takenAtMs = nowMs;
+    const lateMs = this.latest();
+    const endMs = Date.now();
+    const { keys, bytes } = this.plane.storeStats;
+    const sample = {
+      endMs,
+      lengthMs,
+      lateMs,
+      keys,
+      bytes,
+      residentBytes: ownResidentBytes(),
+      nodesUp: this.plane.currentView?.up,
+      evictions: this.newEvictions(),
+      ...this.activity.takeTotals(),
+    };
+    this.activity.totals.peakBytes = Math.max(this.activity.totals.peakBytes, bytes);
+    this.tallyPass.maybeStart();
+    this.samples = keptSamples([...this.samples, sample], endMs);
+    if (++this.taken % BUSY_SPANS === 0)
+      for (const keys of [this.activity.busyKeys, this.activity.spanningKeys]) keys.turn(MAX_HOT_KEYS);
+  }
+
+  /** Keeps the counts of expiring keys current, so that INFO finds little left to do. */
+  private *tally(): Paced<void> {
+    for (const store of this.plane.stores) {
+      do yield;
+      while (this.plane.stores.includes(store) && !advanceTallies(store));
+    }
+  }
+
+  private newEvictions(): number {
+    const total = this.metrics.countersOf('evictions').reduce((sum, { value }) => sum + value.total, 0);
+    const before = this.evictions;
+    this.evictions = total;
+    return total - before;
+  }
+
+  /** Returns the upper bound of the highest delay bucket that has a new sample. */
+  private latest(): number {
+    const [series] = this.metrics.histogramsOf('eventLoopDelay');
+    if (series === undefined) return 0;
+    const { counts, bounds } = series.value;
+    const last = counts.findLastIndex((count, i) => count > (this.delays[i] ?? 0));
+    this.delays = [...counts];
+    return last <= 0 ? 0 : 1000 * (bounds[last] ?? bounds.at(-1) ?? 0);
+  }
+}

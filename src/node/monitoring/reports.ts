@@ -1,0 +1,297 @@
+/** Builds a node's own report and, by querying the other nodes, the cluster report of `dcache cluster status`. */
+import type { ControlActor } from '../../actors/control/control-actor.js';
+import type { SnapshotSending } from '../../actors/control/snapshots/snapshot-transfer.js';
+import type { DataPlane, EccMemory, EccReport } from '../../actors/data/data-plane.js';
+import type { RpcServer } from '../../actors/rpc-server.js';
+import type { ActorRef } from '../../actors/runtime/actor.js';
+import { DcacheError } from '../../base/errors.js';
+import type { MapReport } from '../../core/cluster/map/map-report.js';
+import { isAdditionalWorker } from '../../core/cluster/membership/machines.js';
+import type { Member } from '../../core/cluster/membership/members.js';
+import type { Founder, NodeIdentity } from '../../core/cluster/membership/node-identity.js';
+import type { ClusterView } from '../../core/cluster/view.js';
+import type { MemoryRules } from '../../core/store/reclaim/memory-cap.js';
+import { fetchMap, fetchNodeActivity, fetchNodeReport } from '../../net/grpc/cluster-client.js';
+import type { Dialer } from '../../net/security/dialer.js';
+import { ownResidentBytes } from '../../platform/system/resident-memory.js';
+import type { NodeScripts } from '../../redis/scripts/node-scripts.js';
+import { byClock, type NodeActivity } from '../../service/reports/activity/node-activity.js';
+import type { ClusterReport, EccNodeReport, NodeReport, SnapshotReport } from '../../service/reports/cluster-report.js';
+import { READS_VALUES } from '../../service/reports/status/sentences.js';
+import { mapOf } from '../../service/topology.js';
+import type { NodeConfig } from '../config/config.js';
+import type { EccConfig } from '../config/ecc-config.js';
+import type { NodeSettings } from '../config/node-settings.js';
+import type { Persistence } from '../persistence.js';
+import { VERSION } from '../version.js';
+import type { ActivityWatch } from './activity-watch.js';
+import type { KnownStarts } from './known-starts.js';
+
+/** A member, or a future member, which has raft id 0. */
+type ListedNode = Omit<Member, 'raftId' | 'dataAddress' | 'admittedIncarnation'> & { readonly raftId: number };
+
+/** How long a node waits for another node's report. */
+const REPORT_TIMEOUT_MS = 700;
+
+const NO_MEMORY: EccMemory = { capBytes: 0, freeBytes: 0, reserveBytes: 0 };
+
+/** Returns the memory figures of a raft-mode node. */
+function memoryUnder({ maxBytes }: MemoryRules, usedBytes: number): EccMemory {
+  if (maxBytes === Infinity) return NO_MEMORY;
+  return { capBytes: maxBytes, freeBytes: Math.max(0, maxBytes - usedBytes), reserveBytes: 0 };
+}
+
+const MINUTE_MS = 60_000;
+
+/** Tracks the round-trip time from this node to another. */
+class AnswerTimes {
+  private usualMs: number | undefined;
+  /** The samples of the last minute, plus one before it. */
+  private recent: readonly { readonly atMs: number; readonly ms: number }[] = [];
+
+  add(ms: number, atMs: number): Pick<NodeReport, 'answerMs' | 'leastAnswerMs'> {
+    // A moving average damps single slow responses.
+    this.usualMs = ms * 0.4 + (this.usualMs ?? ms) * 0.6;
+    const all = [...this.recent, { atMs, ms }];
+    this.recent = all.filter((_, i) => (all[i + 1]?.atMs ?? atMs) > atMs - MINUTE_MS);
+    const isFull = (this.recent[0]?.atMs ?? atMs) <= atMs - MINUTE_MS;
+    return { answerMs: this.usualMs, leastAnswerMs: isFull ? Math.min(...this.recent.map((one) => one.ms)) : 0 };
+  }
+}
+
+export interface ReportDeps {
+  readonly config: NodeConfig;
+  readonly settings: NodeSettings;
+  readonly plane: DataPlane;
+  readonly service: Pick<RpcServer, 'isCaughtUp' | 'features' | 'appliedVersion' | 'notServing'>;
+  readonly activity: ActivityWatch;
+  readonly nodeIdentity: NodeIdentity;
+  /** The dialer for connecting to other nodes. */
+  readonly dialer: Dialer;
+  /** Returns the control actor, or undefined until the control thread is up. */
+  readonly control: () => ActorRef<ControlActor> | undefined;
+  /** Returns the address for Redis clients, or an empty string if the port is closed. */
+  readonly redisAddress: () => string;
+  readonly sentinel: () => NodeReport['sentinel'];
+  readonly lockedPorts: () => Readonly<Record<string, string>>;
+  readonly scripts: Pick<NodeScripts, 'texts' | 'engine'>;
+  /** The command that restarts this node. `starts` has those of the others. */
+  readonly startCommand: string;
+  readonly starts: KnownStarts;
+  /** Requests a restart. Undefined if no supervisor would start the node again. */
+  readonly restart: (() => void) | undefined;
+  /** Stops the node as part of a cluster-wide stop. */
+  readonly stop: (() => void) | undefined;
+  /** Undefined in raft mode. */
+  readonly persistence: Persistence | undefined;
+}
+
+export class Reports {
+  private readonly deps: ReportDeps;
+  private readonly startedAtMs = performance.now();
+  /** The response times by node id. */
+  private readonly answers = new Map<string, AnswerTimes>();
+
+  constructor(deps: ReportDeps) {
+    this.deps = deps;
+  }
+
+  async ofThisNode(): Promise<NodeReport> {
+    const { config, plane, nodeIdentity, persistence, settings } = this.deps;
+    const view = plane.currentView;
+    const control = this.deps.control();
+    const [raft, sending] = await Promise.all([control?.status(), control?.snapshotsInFlight()]);
+    const { keys, bytes, bytesFor } = plane.storeStats;
+    const { packed } = plane;
+    return {
+      nodeId: config.nodeId,
+      raftId: view?.raftId ?? 0,
+      up: true,
+      pid: process.pid,
+      clientAddress: nodeIdentity.clientAddress,
+      controlAddress: nodeIdentity.controlAddress,
+      httpAddress: nodeIdentity.httpAddress,
+      redisAddress: this.deps.redisAddress(),
+      sentinel: this.deps.sentinel(),
+      settings: this.deps.service.isCaughtUp
+        ? { values: settings.values, overrides: settings.overrides, lockedPorts: this.deps.lockedPorts() }
+        : undefined,
+      role: view?.role ?? 'starting',
+      term: view?.term ?? 0,
+      commit: raft?.hardState.commit ?? 0,
+      applied: plane.appliedIndex,
+      keys,
+      bytes,
+      bytesFor,
+      residentBytes: ownResidentBytes(),
+      packedRawBytes: packed.rawBytes,
+      packedStoredBytes: packed.storedBytes,
+      packingMs: Math.round(packed.ms),
+      answerMs: 0,
+      leastAnswerMs: 0,
+      uptimeMs: Math.round(performance.now() - this.startedAtMs),
+      leader: leaderName(view),
+      version: VERSION,
+      clusterId: view?.clusterId ?? '',
+      mode: config.mode,
+      notServing: persistence?.isReading === true ? READS_VALUES : (this.deps.service.notServing ?? ''),
+      clusterSize: view?.size ?? config.founders.length,
+      needed: view?.needed ?? 0,
+      reachable: view?.up ?? 1,
+      ...(plane.ecc?.memory ?? memoryUnder(settings.memoryRules, bytes)),
+      ecc: plane.ecc && config.ecc && { ...eccReport(plane.ecc, config.ecc), persistence: persistence?.report },
+      supervised: this.deps.restart !== undefined,
+      startCommand: this.deps.startCommand,
+      workerOf: isAdditionalWorker(config.nodeId, nodeIdentity) ? nodeIdentity.machine : undefined,
+      snapshots: (sending ?? []).flatMap((snapshot) => snapshotReport(snapshot, view)),
+    };
+  }
+
+  async ofCluster(): Promise<ClusterReport> {
+    const { config, plane } = this.deps;
+    const own = await this.ofThisNode();
+    const members = plane.currentView?.members ?? [];
+    const known = members.length > 0 ? members : config.founders.map(notHeardOf);
+    const others = await Promise.all(
+      known.filter((member) => member.nodeId !== config.nodeId).map((member) => this.ofOther(member)),
+    );
+    const nodes = [own, ...others].sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
+    return {
+      clusterId: own.clusterId,
+      mode: config.mode,
+      needed: own.needed,
+      up: nodes.filter((node) => node.up).length,
+      nodes,
+      clusterVersion: this.deps.service.appliedVersion,
+      ...(!this.deps.service.isCaughtUp && { catchingUp: true }),
+      heldBackBy: plane.currentView?.heldBackBy ?? [],
+      map: plane.ecc && (await this.newestMap(others)),
+    };
+  }
+
+  async activityOfCluster(withinMs: number): Promise<readonly NodeActivity[]> {
+    const { config, plane, activity, dialer } = this.deps;
+    const others = (plane.currentView?.members ?? []).filter(({ nodeId }) => nodeId !== config.nodeId);
+    const found = await Promise.all(
+      others.map(({ clientAddress }) =>
+        unlessUnreachable(clientAddress, (address, timeoutMs) =>
+          fetchNodeActivity(address, withinMs, timeoutMs, dialer),
+        ),
+      ),
+    );
+    const nodes = [activity.report(withinMs), ...found.flatMap((node) => node ?? [])].map((node) =>
+      byClock(Date.now(), node),
+    );
+    return nodes.sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
+  }
+
+  /** Fetches another node's report. A node that does not respond is reported as down. */
+  async ofOther(member: ListedNode): Promise<NodeReport> {
+    const { starts, config } = this.deps;
+    const startedAtMs = performance.now();
+    const report = await unlessUnreachable(member.clientAddress, (...asked) =>
+      fetchNodeReport(...asked, this.deps.dialer),
+    );
+    const ms = performance.now() - startedAtMs;
+    const own = this.deps.plane.currentView?.clusterId ?? report?.clusterId;
+    // The address of a dead node may have been given to another cluster.
+    const isOurs = report !== undefined && (report.clusterId === '' || report.clusterId === own);
+    if (!isOurs) return { ...downReport(member, config.mode), startCommand: starts.commandOf(member.nodeId) };
+    starts.hear(report);
+    const answers = this.answers.get(member.nodeId) ?? new AnswerTimes();
+    this.answers.set(member.nodeId, answers);
+    return { ...report, ...answers.add(ms, startedAtMs) };
+  }
+
+  /** Returns this node's map, unless another node has applied a newer one. */
+  private async newestMap(others: readonly NodeReport[]): Promise<MapReport> {
+    const own = mapOf(this.deps.plane);
+    const ahead = others.reduce<NodeReport | undefined>(
+      (best, node) => (indexOf(node) > (best === undefined ? own.mapIndex : indexOf(best)) ? node : best),
+      undefined,
+    );
+    return (
+      (ahead && (await unlessUnreachable(ahead.clientAddress, (...asked) => fetchMap(...asked, this.deps.dialer)))) ??
+      own
+    );
+  }
+}
+
+function eccReport(report: EccReport, { k, m, zone }: EccConfig): EccNodeReport {
+  const { incarnation, mapIndex, lostGroups, transfers, candidateBytes, refillPauseMs, mostPlaces } = report;
+  const leaseLeftMs = Math.max(0, Math.floor(report.leaseLeftMs));
+  const numbers = { incarnation, mapIndex, leaseLeftMs, k, m, candidateBytes, refillPauseMs, mostPlaces };
+  return { ...numbers, lostGroups, transfers, zone };
+}
+
+function indexOf({ ecc }: NodeReport): number {
+  return ecc?.mapIndex ?? 0;
+}
+
+async function unlessUnreachable<T>(
+  address: string,
+  ask: (address: string, timeoutMs: number) => Promise<T>,
+): Promise<T | undefined> {
+  if (address === '') return undefined;
+  try {
+    return await ask(address, REPORT_TIMEOUT_MS);
+  } catch (error) {
+    if (error instanceof DcacheError) return undefined;
+    throw error;
+  }
+}
+
+/** Lists a founder before the cluster is founded, when only its configured address is known. */
+function notHeardOf({ nodeId, controlAddress }: Founder): ListedNode {
+  return { nodeId, controlAddress, raftId: 0, clientAddress: '', httpAddress: '' };
+}
+
+function downReport(member: ListedNode, mode: string): Omit<NodeReport, 'startCommand'> {
+  const numbers = {
+    pid: 0,
+    term: 0,
+    commit: 0,
+    applied: 0,
+    keys: 0,
+    bytes: 0,
+    bytesFor: {},
+    packedRawBytes: 0,
+    packedStoredBytes: 0,
+    packingMs: 0,
+    answerMs: 0,
+    leastAnswerMs: 0,
+    ...NO_MEMORY,
+    uptimeMs: 0,
+    clusterSize: 0,
+    needed: 0,
+    reachable: 0,
+  };
+  const { nodeId, raftId, clientAddress, controlAddress, httpAddress } = member;
+  const texts = { role: 'down', leader: '', version: '', clusterId: '', mode, notServing: 'unreachable' };
+  const addresses = { clientAddress, controlAddress, httpAddress, redisAddress: '' };
+  return {
+    ...numbers,
+    ...texts,
+    ...addresses,
+    nodeId,
+    raftId,
+    workerOf: member.workerOf,
+    up: false,
+    ecc: undefined,
+    supervised: false,
+    snapshots: [],
+  };
+}
+
+function snapshotReport(
+  { raftId, totalBytes, doneBytes, bytesPerSecond }: SnapshotSending,
+  view: ClusterView | undefined,
+): readonly SnapshotReport[] {
+  const member = view?.members.find((other) => other.raftId === raftId);
+  return member === undefined ? [] : [{ nodeId: member.nodeId, totalBytes, doneBytes, bytesPerSecond }];
+}
+
+function leaderName(view: ClusterView | undefined): string {
+  if (view === undefined || view.leader === 0) return '';
+  return view.members.find((member) => member.raftId === view.leader)?.nodeId ?? '';
+}

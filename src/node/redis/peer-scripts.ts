@@ -1,0 +1,74 @@
+/**
+ * Finds and kills scripts on other nodes, so that it makes no difference to a client which node it asks. The nodes
+ * therefore need no agreed list of scripts.
+ */
+import type { DataPlane } from '../../actors/data/data-plane.js';
+import type { ScriptKind } from '../../core/store/scripts.js';
+import { findScript, killScripts } from '../../net/grpc/cluster-client.js';
+import type { Dialer } from '../../net/security/dialer.js';
+
+const TIMEOUT_MS = 700;
+const KILL_TIMEOUT_MS = 2_000;
+/** How long a script that no node had is remembered as missing. */
+const FORGET_MISS_MS = 1_000;
+/** The maximum number of concurrent searches. Beyond it, no node is asked. */
+const MAX_SEARCHES = 64;
+
+export class PeerScripts {
+  private readonly nodeId: string;
+  private readonly plane: Pick<DataPlane, 'currentView'>;
+  private readonly dialer: Dialer;
+  /** The searches by digest: those in progress and, for a while, those that found nothing. */
+  private readonly searches = new Map<string, Promise<Uint8Array | undefined>>();
+
+  constructor(nodeId: string, plane: Pick<DataPlane, 'currentView'>, dialer: Dialer) {
+    this.nodeId = nodeId;
+    this.plane = plane;
+    this.dialer = dialer;
+  }
+
+  /** Resolves with the script's source, or with undefined if no responding node has it. */
+  readonly find = (digest: string): Promise<Uint8Array | undefined> => {
+    const known = this.searches.get(digest);
+    if (known !== undefined) return known;
+    if (this.searches.size >= MAX_SEARCHES) return Promise.resolve(undefined);
+    const search = this.ask(digest);
+    this.searches.set(digest, search);
+    void search.then((text) => {
+      const forget = (): void => void this.searches.delete(digest);
+      if (text === undefined) setTimeout(forget, FORGET_MISS_MS).unref();
+      else forget();
+    });
+    return search;
+  };
+
+  /** Resolves with whether any responding node has stopped a script. */
+  readonly kill = async (kind: ScriptKind): Promise<boolean> => {
+    const outcomes = await Promise.allSettled(
+      this.addresses.map((address) => killScripts(address, kind, KILL_TIMEOUT_MS, this.dialer)),
+    );
+    return outcomes.some((outcome) => outcome.status === 'fulfilled' && outcome.value);
+  };
+
+  private get addresses(): readonly string[] {
+    const members = this.plane.currentView?.members ?? [];
+    return members.flatMap(({ nodeId, clientAddress }) =>
+      nodeId === this.nodeId || clientAddress === '' ? [] : clientAddress,
+    );
+  }
+
+  private async ask(digest: string): Promise<Uint8Array | undefined> {
+    const answers = this.addresses.map(async (clientAddress) => {
+      const text = await findScript(clientAddress, digest, TIMEOUT_MS, this.dialer);
+      // `Promise.any` skips rejections.
+      if (text === undefined) throw new Error(`${clientAddress} does not have the script`);
+      return text;
+    });
+    try {
+      return await Promise.any(answers);
+    } catch {
+      // Nodes that are down or older count as not having the script, so the client gets NOSCRIPT.
+      return undefined;
+    }
+  }
+}

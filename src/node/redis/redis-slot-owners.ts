@@ -1,0 +1,73 @@
+/** Derives the slot owners for Redis Cluster clients from the data plane's state. */
+import { createHash } from 'node:crypto';
+import type { DataPlane } from '../../actors/data/data-plane.js';
+import { parseAddress } from '../../base/address.js';
+import { EMPTY_MAP, primaryOf, type ClusterMap } from '../../core/cluster/map/cluster-map.js';
+import type { ClusterView } from '../../core/cluster/view.js';
+import type { SlotOwner, SlotOwners } from '../../redis/server/slot-owners.js';
+
+interface Derived {
+  readonly view: ClusterView | undefined;
+  readonly map: ClusterMap | undefined;
+  readonly isCutOff: boolean;
+  readonly owners: SlotOwners;
+}
+
+export class SlotOwnersOfNode {
+  private readonly nodeId: string;
+  private readonly ownAddress: string;
+  private readonly plane: Pick<DataPlane, 'currentView' | 'map' | 'appliedIndex'>;
+  private readonly isCutOff: () => boolean;
+  /** The cached slot owners, with the view and map they were derived from. Every request reads them. */
+  private made: Derived | undefined;
+
+  /**
+   * @param ownAddress The address at which clients reach this node.
+   * @param isCutOff Returns whether the nodes that this one misses are probably up, and can serve its clients.
+   */
+  constructor(
+    nodeId: string,
+    ownAddress: string,
+    plane: Pick<DataPlane, 'currentView' | 'map' | 'appliedIndex'>,
+    isCutOff = (): boolean => false,
+  ) {
+    this.isCutOff = isCutOff;
+    this.nodeId = nodeId;
+    this.ownAddress = ownAddress;
+    this.plane = plane;
+  }
+
+  get current(): SlotOwners {
+    const { currentView: view, map } = this.plane;
+    const { made } = this;
+    const isCutOff = this.isCutOff();
+    if (made !== undefined && made.view === view && made.map === map && made.isCutOff === isCutOff) return made.owners;
+    const epoch = map === undefined ? (view?.term ?? 0) : this.plane.appliedIndex;
+    const owners = this.make(view, map ?? EMPTY_MAP, epoch, isCutOff ? [] : (view?.missing ?? []));
+    this.made = { view, map, isCutOff, owners };
+    return owners;
+  }
+
+  private make(view: ClusterView | undefined, map: ClusterMap, epoch: number, down: readonly string[]): SlotOwners {
+    const self = this.ownerAt(this.nodeId, this.ownAddress, view);
+    const leaders = map.groups.flatMap((group) =>
+      Array.from({ length: map.k }, (_, position) => primaryOf(group, position)?.nodeId),
+    );
+    if (leaders.length === 0) leaders.push(view?.members.find(({ raftId }) => raftId === view.leader)?.nodeId);
+    const byPart = leaders.map((nodeId) => {
+      const address = view?.redisClusterAddresses.find((known) => known.nodeId === nodeId)?.address;
+      // A client is not redirected to a node that is down. This node holds its request until there is a new leader.
+      const isThere = nodeId !== undefined && nodeId !== this.nodeId && !down.includes(nodeId);
+      return isThere && address !== undefined ? this.ownerAt(nodeId, address, view) : self;
+    });
+    return { self, byPart, epoch };
+  }
+
+  private ownerAt(nodeId: string, address: string, view: ClusterView | undefined): SlotOwner {
+    const { host = '', port = 0 } = parseAddress(address) ?? {};
+    const id = createHash('sha1')
+      .update(`${view?.clusterId ?? ''} ${nodeId}`)
+      .digest('hex');
+    return { id, host, port };
+  }
+}

@@ -1,0 +1,197 @@
+/**
+ * This module opens the log of a data directory. It creates a log if there is none, opens an intact one, and refuses
+ * anything else with a reason. An unreadable log is never replaced by an empty one, because the node would then have
+ * forgotten its vote.
+ */
+import { existsSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import { EMPTY_BYTES } from '../../../base/bytes.js';
+import { FIRST_CLUSTER_VERSION } from '../../../core/cluster/cluster-version.js';
+import type { RaftLog } from '../../../core/raft/log-store.js';
+import { EMPTY_CONF_STATE, EMPTY_HARD_STATE } from '../../../core/raft/types.js';
+import { syncFolder } from '../durable-folder.js';
+import { checkDatabaseFile, DamagedFile } from './check-file.js';
+import { allocateLockFile, DATABASE_FILE, type LogDatabase, openLmdb } from './database.js';
+import { dataCorrupt, diskError } from './disk-errors.js';
+import { claimFolder } from './folder-lock.js';
+import { createJournal, Journal, JOURNAL_FILE } from './journal.js';
+import { LmdbRaftLog } from './raft-log.js';
+import { readFormat, readJournal, readLog, type StoredLog } from './read-log.js';
+import {
+  DamagedRecord,
+  encodeBase,
+  encodeFormat,
+  encodeHardState,
+  encodeRound,
+  encodeSnapshot,
+  type JournalRound,
+  KEYS,
+} from './records.js';
+
+const LOG_FOLDER = 'log';
+
+export interface OpenLogOptions {
+  /** The node's data directory, which is created if necessary. The log is in its subdirectory `log`. */
+  readonly folder: string;
+  /** The limit on the bytes of recent entries cached in memory; LIMITS.maxLogTailBytes in a node. */
+  readonly maxTailBytes: number;
+  /** The journal size for a new log; LIMITS.journalBytes in a node. */
+  readonly journalBytes: number;
+  /** Called before each write that waits for the disk, with its approximate size, and again afterwards with 0. */
+  readonly onWriting?: (bytes: number) => void;
+}
+
+export interface OpenLog {
+  readonly log: RaftLog;
+  /** Releases the directory. The log must not be used afterwards. */
+  readonly close: () => Promise<void>;
+}
+
+/**
+ * Opens the log. It reads and verifies the whole log, so the time is proportional to its size (about 1 s per GB).
+ * @throws DcacheError DATA_CORRUPT if the directory holds anything but an intact log of this format version;
+ *   NODE_ID_IN_USE if a live process has it open; DISK_FULL or CONFIG_INVALID if it cannot be written.
+ */
+export async function openRaftLog(options: OpenLogOptions): Promise<OpenLog> {
+  const { folder } = options;
+  const release = await claimFolder(folder).catch((error: unknown) => {
+    throw diskError(folder, 'opening', error);
+  });
+  try {
+    return await openClaimed(options, release);
+  } catch (error) {
+    release();
+    throw error;
+  }
+}
+
+async function openClaimed(options: OpenLogOptions, release: () => void): Promise<OpenLog> {
+  const { folder } = options;
+  const logPath = resolve(folder, LOG_FOLDER);
+  const path = join(logPath, DATABASE_FILE);
+  try {
+    removeUnfinished(folder);
+    if (!existsSync(logPath)) await createLog(logPath, options.journalBytes);
+    checkDatabaseFile(path);
+    allocateLockFile(logPath);
+  } catch (error) {
+    throw openError(folder, error);
+  }
+  const database = openDatabase(folder, logPath);
+  let journal: Journal | undefined;
+  try {
+    const opened = openJournal(folder, join(logPath, JOURNAL_FILE));
+    journal = opened;
+    const round = opened.nextRound();
+    const found = database.transactionSync(() => takeUp(database, opened, options, round));
+    opened.begin(round);
+    const log = new LmdbRaftLog(folder, path, database, opened, found, options.onWriting);
+    return { log, close: () => closeLog(log, database, opened, folder, release) };
+  } catch (error) {
+    journal?.close();
+    await database.close();
+    throw openError(folder, error);
+  }
+}
+
+/** Replays the journal and reads the log. Its changes are rolled back if it throws. */
+function takeUp(
+  database: LogDatabase,
+  journal: Journal,
+  { folder, maxTailBytes }: OpenLogOptions,
+  round: JournalRound,
+): StoredLog {
+  readFormat(database, folder); // The format is checked before anything else is read.
+  readJournal(database, journal, folder);
+  database.putSync(KEYS.journal, encodeRound(round));
+  return readLog(database, folder, maxTailBytes);
+}
+
+function openDatabase(folder: string, logPath: string): LogDatabase {
+  try {
+    return openLmdb(logPath);
+  } catch (error) {
+    throw diskError(folder, 'opening', error);
+  }
+}
+
+function openJournal(folder: string, path: string): Journal {
+  try {
+    return new Journal(path);
+  } catch (error) {
+    const isMissing = error instanceof Error && 'code' in error && error.code === 'ENOENT';
+    if (isMissing) throw dataCorrupt(folder, `the log has no ${JOURNAL_FILE}`, error);
+    throw diskError(folder, 'opening', error);
+  }
+}
+
+/** Closes the log after emptying the journal, so a cleanly closed directory has everything in its database. */
+async function closeLog(
+  log: LmdbRaftLog,
+  database: LogDatabase,
+  journal: Journal,
+  folder: string,
+  release: () => void,
+): Promise<void> {
+  try {
+    log.emptyJournal();
+  } finally {
+    journal.close();
+    await database.close().finally(() => giveBack(folder, release));
+  }
+}
+
+function giveBack(folder: string, release: () => void): void {
+  try {
+    release();
+  } catch (error) {
+    throw diskError(folder, 'closing', error);
+  }
+}
+
+function openError(folder: string, error: unknown): Error {
+  if (error instanceof DamagedFile) return dataCorrupt(folder, `the database file ${error.message}`, error);
+  if (error instanceof DamagedRecord) return dataCorrupt(folder, `the record ${error.message}`, error);
+  const missing = error instanceof Error && 'code' in error && error.code === 'ENOENT';
+  if (missing) return dataCorrupt(folder, `the log has no ${DATABASE_FILE}`, error);
+  return diskError(folder, 'opening', error);
+}
+
+const UNFINISHED_PREFIX = 'log-unfinished-';
+
+/**
+ * Creates an empty log at `logPath` with a journal of the given size. This process must have claimed the parent
+ * directory.
+ *
+ * The log is built in a sibling directory and then renamed. A crash part-way therefore leaves nothing that looks like a
+ * log, and a `log` directory without a complete database always indicates damage.
+ */
+export async function createLog(logPath: string, journalBytes: number): Promise<void> {
+  const parent = dirname(logPath);
+  const unfinished = mkdtempSync(join(parent, UNFINISHED_PREFIX));
+  allocateLockFile(unfinished);
+  const round = createJournal(join(unfinished, JOURNAL_FILE), journalBytes);
+  const database = openLmdb(unfinished);
+  try {
+    database.transactionSync(() => {
+      database.putSync(KEYS.format, encodeFormat(FIRST_CLUSTER_VERSION));
+      database.putSync(KEYS.base, encodeBase({ index: 0, term: 0 }));
+      database.putSync(KEYS.hardState, encodeHardState(EMPTY_HARD_STATE));
+      const metadata = { index: 0, term: 0, confState: EMPTY_CONF_STATE };
+      database.putSync(KEYS.snapshot, encodeSnapshot({ metadata, data: EMPTY_BYTES }));
+      database.putSync(KEYS.journal, encodeRound(round));
+    });
+  } finally {
+    await database.close();
+  }
+  syncFolder(unfinished);
+  renameSync(unfinished, logPath);
+  syncFolder(parent);
+}
+
+/** Removes the leftovers of interrupted creations. Only the process that has claimed the directory may do this. */
+function removeUnfinished(folder: string): void {
+  for (const name of readdirSync(folder)) {
+    if (name.startsWith(UNFINISHED_PREFIX)) rmSync(join(folder, name), { recursive: true, force: true });
+  }
+}

@@ -1,0 +1,139 @@
+/**
+ * This module manages the snapshot files in a directory. A file is written under a temporary suffix, flushed and
+ * renamed, and then the directory is flushed. A name without that suffix is therefore always a complete file, and a
+ * crash leaves at most unfinished files, which are removed at startup.
+ */
+import { randomUUID } from 'node:crypto';
+import { createReadStream } from 'node:fs';
+import { mkdir, open, rename, rm, type FileHandle } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import {
+  indexOfSnapshot,
+  snapshotName,
+  type SnapshotFile,
+  type SnapshotFiles,
+  type SnapshotWriter,
+} from '../../actors/data/snapshot-files.js';
+import { crc32c } from '../../base/crc32c.js';
+import { DcacheError, reasonOf } from '../../base/errors.js';
+import { namesIn, syncFolder } from './folders.js';
+
+const UNFINISHED = '.unfinished';
+const READ_BYTES = 256 * 1024;
+
+/** Returns the directory of a node's snapshots. */
+export function snapshotFolder(dataFolder: string): string {
+  return join(dataFolder, 'snapshots');
+}
+
+export class SnapshotFolder implements SnapshotFiles {
+  private readonly folder: string;
+
+  /** @param folder The directory, which is created when it is first needed. */
+  constructor(folder: string) {
+    this.folder = folder;
+  }
+
+  async create(index: number, term: number): Promise<SnapshotWriter> {
+    const unfinished = join(this.folder, `${randomUUID()}${UNFINISHED}`);
+    const nameOf = (checksum: number): string => snapshotName(index, term, checksum);
+    try {
+      // A new directory's own entry must be flushed too.
+      if ((await mkdir(this.folder, { recursive: true })) !== undefined) await syncFolder(dirname(this.folder));
+      return new FileWriter(this.folder, nameOf, unfinished, await open(unfinished, 'wx', 0o600));
+    } catch (error) {
+      throw diskError(this.folder, error);
+    }
+  }
+
+  async *read(file: SnapshotFile): AsyncIterable<Uint8Array> {
+    const path = join(this.folder, file.name);
+    let bytes = 0;
+    let checksum = 0;
+    try {
+      for await (const piece of createReadStream(path, { highWaterMark: READ_BYTES })) {
+        const part = piece as Buffer;
+        bytes += part.length;
+        checksum = crc32c(part, checksum);
+        yield new Uint8Array(part);
+      }
+    } catch (error) {
+      throw new DcacheError('DATA_CORRUPT', `the snapshot ${path} cannot be read: ${reasonOf(error)}; ${REMEDY}`, {
+        cause: error,
+      });
+    }
+    if (bytes !== file.bytes || checksum !== file.checksum) {
+      throw new DcacheError(
+        'DATA_CORRUPT',
+        `the snapshot ${path} is damaged (${bytes} of ${file.bytes} bytes, checksum ${checksum === file.checksum ? 'right' : 'wrong'}); ${REMEDY}`,
+      );
+    }
+  }
+
+  async removeUpTo(index: number, kept: readonly string[]): Promise<void> {
+    const present = await namesIn(this.folder);
+    const gone = present.filter((name) => (indexOfSnapshot(name) ?? Infinity) <= index && !kept.includes(name));
+    await Promise.all(gone.map((name) => rm(join(this.folder, name), { force: true })));
+  }
+
+  /** Removes the files that a crash left unfinished. Call it before any other use of the directory. */
+  async removeUnfinished(): Promise<void> {
+    const present = await namesIn(this.folder);
+    const left = present.filter((name) => name.endsWith(UNFINISHED));
+    await Promise.all(left.map((name) => rm(join(this.folder, name), { force: true })));
+  }
+}
+
+const REMEDY = 'stop the node, remove its data directory and start it again: it rejoins and resyncs from its peers';
+
+class FileWriter implements SnapshotWriter {
+  private readonly folder: string;
+  private readonly nameOf: (checksum: number) => string;
+  private readonly unfinished: string;
+  private readonly handle: FileHandle;
+  private bytes = 0;
+  private checksum = 0;
+
+  constructor(folder: string, nameOf: (checksum: number) => string, unfinished: string, handle: FileHandle) {
+    this.folder = folder;
+    this.nameOf = nameOf;
+    this.unfinished = unfinished;
+    this.handle = handle;
+  }
+
+  async write(piece: Uint8Array): Promise<void> {
+    this.bytes += piece.length;
+    this.checksum = crc32c(piece, this.checksum);
+    try {
+      await this.handle.writeFile(piece);
+    } catch (error) {
+      throw diskError(this.folder, error);
+    }
+  }
+
+  async finish(): Promise<SnapshotFile> {
+    const name = this.nameOf(this.checksum);
+    try {
+      await this.handle.sync();
+      await this.handle.close();
+      await rename(this.unfinished, join(this.folder, name));
+      await syncFolder(this.folder);
+    } catch (error) {
+      throw diskError(this.folder, error);
+    }
+    return { name, bytes: this.bytes, checksum: this.checksum };
+  }
+
+  async abort(): Promise<void> {
+    await this.handle.close().catch(() => undefined); // The file may be closed already.
+    await rm(this.unfinished, { force: true });
+  }
+}
+
+function diskError(folder: string, error: unknown): DcacheError {
+  return new DcacheError(
+    'DISK_FULL',
+    `a snapshot cannot be written to ${folder}: ${reasonOf(error)}; free some disk space or fix the permissions`,
+    { cause: error },
+  );
+}

@@ -1,0 +1,87 @@
+/** This module keeps the spool of a backup in a file without a name, which disappears however the process ends. */
+import { randomBytes } from 'node:crypto';
+import { readSync } from 'node:fs';
+import { type FileHandle, open, statfs, unlink } from 'node:fs/promises';
+import { join } from 'node:path';
+import { presentBytes } from '../../base/amounts.js';
+import { DcacheError, reasonOf } from '../../base/errors.js';
+import type { Spool } from '../../service/collect-capture.js';
+import { freeBytesIn } from './free-space.js';
+
+/** A backup leaves this much free, because a node's log may be on the same disk. */
+const RESERVE_BYTES = 128 * 1024 * 1024;
+
+/** Rejects with DISK_FULL unless this many bytes of a backup fit beside the reserve. */
+export async function requireSpace(folder: string, bytes: number): Promise<void> {
+  const [needed, free] = [bytes + RESERVE_BYTES, freeBytesIn(await statfs(folder))];
+  if (free < needed)
+    throw new DcacheError('DISK_FULL', `it needs ${presentBytes(needed)}, and ${presentBytes(free)} are free`);
+}
+
+/** All methods fail with DISK_FULL. */
+export class SpoolFile implements Spool {
+  private readonly folder: string;
+  private readonly file: FileHandle;
+  private length = 0;
+
+  private constructor(folder: string, file: FileHandle) {
+    this.folder = folder;
+    this.file = file;
+  }
+
+  static async open(folder: string): Promise<SpoolFile> {
+    const path = join(folder, `.dcache-${randomBytes(6).toString('hex')}.spool`);
+    try {
+      const file = await open(path, 'wx+', 0o600);
+      await unlink(path);
+      return new SpoolFile(folder, file);
+    } catch (error) {
+      throw unusable(folder, error);
+    }
+  }
+
+  async reset(bytes: number): Promise<void> {
+    this.length = 0;
+    await this.file.truncate().catch(this.fail);
+    await requireSpace(this.folder, bytes).catch(this.fail);
+  }
+
+  async append(bytes: Uint8Array): Promise<number> {
+    const at = this.length;
+    this.length += bytes.length;
+    for (let done = 0; done < bytes.length;)
+      done += (await this.file.write(bytes, done, bytes.length - done, at + done).catch(this.fail)).bytesWritten;
+    return at;
+  }
+
+  async read(target: Uint8Array, at: number): Promise<void> {
+    const { bytesRead } = await this.file.read(target, 0, target.length, at).catch(this.fail);
+    this.readSync(target.subarray(bytesRead), at + bytesRead);
+  }
+
+  readSync(target: Uint8Array, at: number): void {
+    try {
+      for (let done = 0; done < target.length;) {
+        const count = readSync(this.file.fd, target, done, target.length - done, at + done);
+        if (count === 0) throw new Error('it is truncated');
+        done += count;
+      }
+    } catch (error) {
+      this.fail(error);
+    }
+  }
+
+  close(): Promise<void> {
+    return this.file.close().catch(this.fail);
+  }
+
+  private readonly fail = (error: unknown): never => {
+    throw unusable(this.folder, error);
+  };
+}
+
+function unusable(folder: string, cause: unknown): DcacheError {
+  return new DcacheError('DISK_FULL', `the backup cannot use a temporary file in ${folder}: ${reasonOf(cause)}`, {
+    cause,
+  });
+}

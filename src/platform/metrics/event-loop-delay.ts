@@ -1,0 +1,36 @@
+/**
+ * Continuously and cheaply measures how late timers fire on this thread. The result shows whether anything blocks the
+ * event loop, and with it heartbeats and requests.
+ */
+import type { Histogram } from '../../base/metrics.js';
+import { eventLoopScheduler, untilNext } from '../../base/scheduling/scheduler.js';
+
+export interface DelayOptions {
+  readonly periodMs: number;
+  /** Called after each measurement. Other work with the same period can run here to save the thread a wake-up. */
+  readonly onMeasured: () => void;
+  readonly now?: () => number;
+}
+
+/**
+ * Starts recording delays into `histogram`, in seconds. Does not keep the process alive.
+ * @returns A function that stops the measurement.
+ */
+export function measureEventLoopDelay(
+  histogram: Histogram,
+  { periodMs, onMeasured, now = () => eventLoopScheduler.nowMs() }: DelayOptions,
+): () => void {
+  let timer: NodeJS.Timeout;
+  const next = (): void => {
+    const nowMs = now();
+    const delayMs = untilNext(periodMs, nowMs);
+    timer = setTimeout(() => {
+      histogram.observe(Math.max(0, now() - nowMs - delayMs) / 1000);
+      onMeasured();
+      next();
+    }, delayMs);
+    timer.unref();
+  };
+  next();
+  return () => clearTimeout(timer);
+}

@@ -1,0 +1,224 @@
+/** Implements blocking commands, which wait until a key has data. In scripts and transactions they do not block. */
+import { toLatin1 } from '../../../base/bytes.js';
+import { DcacheError } from '../../../base/errors.js';
+import { isStorableKey } from '../../../core/store/request-checks.js';
+import { probeOf } from '../../../core/store/watch/reservations.js';
+import type { Ticket } from '../../../service/waiting/wait-queues.js';
+import type { Finding } from '../../../service/waiting/waits.js';
+import { canBeAtomic } from '../../exec/atomicity.js';
+import { TooLargeForOneStep, YIELDED } from '../../exec/command-reply.js';
+import {
+  type Command,
+  CommandError,
+  type CommandGroup,
+  type CommandRow,
+  toCommand,
+  WRONG_TYPE,
+} from '../../exec/definition/command.js';
+import type { Handler } from '../../exec/definition/handler.js';
+import { keysAmong } from '../../exec/definition/key-arguments.js';
+import { runHandler } from '../../exec/run-command.js';
+import { countFallback } from '../../fallback/index.js';
+import { failureReply } from '../../resp/error-replies.js';
+import type { Reply } from '../../resp/replies.js';
+import { HUNG_UP, type RedisClient } from '../../server/redis-client.js';
+
+export interface BlockingRow extends CommandRow {
+  readonly handler: Handler;
+  /** Returns the source of a command that moves an element. Other commands wait on all their keys. */
+  readonly waitsFor?: (args: readonly Buffer[]) => readonly Buffer[];
+  /** Returns the arguments of the same command for just one of its keys. */
+  readonly withOne: (args: readonly Buffer[], key: Buffer) => readonly Buffer[];
+  readonly timeout: (args: readonly Buffer[]) => Buffer | undefined;
+}
+
+/** The longest delay that a timer supports. A longer timeout blocks forever. */
+const MAX_MS = 2 ** 31 - 1;
+const NOTHING = ['*-1\r\n', '$-1\r\n', '_\r\n'].map((text) => Buffer.from(text));
+const NO_ARRAY: Reply = { type: 'no-array' };
+const TIMED_OUT: Reply = { type: 'no-array' };
+
+export function blockingCommand(group: CommandGroup, row: BlockingRow): Command {
+  const { waitsFor, withOne, timeout, handler, ...rest } = row;
+  const command = toCommand(group, {
+    ...rest,
+    flags: [...row.flags, 'blocking'],
+    isBarrier: true,
+    handler: (context, args) => {
+      timeoutIn(timeout(args));
+      return handler(context, args);
+    },
+    run: async (client, args) => {
+      const waitMs = timeoutIn(timeout(args));
+      const keys = (waitsFor?.(args) ?? keysAmong(command, args)).filter(isStorableKey);
+      const isAtomic = canBeAtomic(client, keys);
+      // Without staged batches, an element that is too large for two-phase commit is popped key by key.
+      const tryAll = async (yields: boolean): Promise<Reply | undefined> => {
+        try {
+          return isAtomic ? await runHandler(client, command, args, yields ? keys : undefined) : undefined;
+        } catch (error) {
+          if (!(error instanceof TooLargeForOneStep) || client.node.service.areTogether(keys)) throw error;
+          countFallback(client, 'keys');
+          return undefined;
+        }
+      };
+      const attempt = async (yields: boolean): Promise<Reply> => {
+        const ofAll = await tryAll(yields);
+        if (ofAll !== undefined) return ofAll;
+        for (const key of keys) {
+          const reply = await runHandler(client, command, withOne(args, key), yields ? [key] : undefined);
+          if (reply === YIELDED || !isNothing(reply)) return reply;
+        }
+        return NO_ARRAY;
+      };
+      if (client.isExecuting) return attempt(false);
+      // The first non-empty key is served, whichever key woke the client, unless one of them now has another type.
+      const take = async (key: Buffer): Promise<Reply> => {
+        const reply = await tryAll(false);
+        return reply === undefined || isWrongType(reply) ? runHandler(client, command, withOne(args, key)) : reply;
+      };
+      const reserves = client.node.service.features.reservations ? (waitsFor ? 'move' : 'pop') : undefined;
+      return takeOrWait(client, keys, { waitMs, group, kind: group, reserves, attempt, take });
+    },
+  });
+  return command;
+}
+
+interface Waiting extends Pick<Ticket, 'reserves'> {
+  readonly waitMs: number;
+  /** The command group, which is also the type of the keys that can unblock the command. */
+  readonly group: CommandGroup;
+  /**
+   * If one waiter of a kind finds nothing, neither will the others of that kind. Undefined if each waiter looks for
+   * something different.
+   */
+  readonly kind?: string;
+  /**
+   * If set, the command is retried, and thus fails, when a key is deleted or changes type. Otherwise the client keeps
+   * waiting.
+   */
+  readonly needsKeys?: true;
+  /**
+   * Runs the command on all its keys without blocking.
+   * @param yields Whether it may return YIELDED.
+   */
+  readonly attempt: (yields: boolean) => Promise<Reply>;
+  readonly take: (key: Buffer) => Promise<Reply>;
+}
+
+export async function takeOrWait(client: RedisClient, keys: readonly Buffer[], waiting: Waiting): Promise<Reply> {
+  // The duration of the first attempt depends on the route to the key, and must not affect the order of waiters.
+  const sinceMs = Date.now();
+  const first = await findingOf(waiting.attempt(true), waiting);
+  let reply = typeof first === 'object' ? first.result : await waitInLine(client, keys, waiting, sinceMs);
+  // A client gets a nil reply only after a check has confirmed that the keys are empty.
+  if (reply === TIMED_OUT && first === 'unsure') reply = await waiting.attempt(false);
+  if (reply === HUNG_UP) client.cutOff();
+  return isNothing(reply) ? NO_ARRAY : reply;
+}
+
+async function waitInLine(
+  client: RedisClient,
+  keys: readonly Buffer[],
+  waiting: Waiting,
+  sinceMs: number,
+): Promise<Reply> {
+  const { pubSub, service } = client.node;
+  const { waitMs, kind = '', reserves } = waiting;
+  const wait = pubSub.waits.begin({
+    keys,
+    kind,
+    sinceMs,
+    reserves,
+    take: (key, isPresent) => (isPresent && reserves ? takeAtOnce : takeIfThere)(client, Buffer.from(key), waiting),
+  });
+  const timer = waitMs > MAX_MS ? undefined : setTimeout(() => wait.stop(TIMED_OUT), waitMs);
+  const forgetUsers = service.access.listen(() => {
+    try {
+      for (const key of keys) client.authContext.check({ type: 'inspect', key });
+    } catch (error) {
+      wait.stop(failureReply(error, false));
+    }
+  });
+  client.wait = wait;
+  client.onWait(true);
+  const reply = await wait.outcome;
+  clearTimeout(timer);
+  forgetUsers();
+  client.wait = undefined;
+  client.onWait(false);
+  return reply;
+}
+
+/** Pops from a key that has just been written, possibly with another type. */
+async function takeAtOnce(client: RedisClient, key: Buffer, waiting: Waiting): Promise<Finding<Reply>> {
+  const found = await findingOf(waiting.take(key), waiting);
+  return typeof found === 'object' && isWrongType(found.result) ? takeIfThere(client, key, waiting) : found;
+}
+
+/**
+ * Inspects the key before popping. The inspection changes nothing, so nothing can have been popped if the key's primary
+ * dies during it. A key of another type counts as empty.
+ */
+async function takeIfThere(client: RedisClient, key: Buffer, waiting: Waiting): Promise<Finding<Reply>> {
+  const { group, needsKeys, take } = waiting;
+  try {
+    if (!(await hasType(client, key, group)) && needsKeys !== true) return 'nothing';
+  } catch (error) {
+    return findingAfter(error, false);
+  }
+  // The check may have lasted through a failover.
+  return client.wait?.isEnding === true ? 'unsure' : findingOf(take(key), waiting);
+}
+
+async function hasType({ requests, node }: RedisClient, key: Buffer, group: CommandGroup): Promise<boolean> {
+  const mayBeReserved = node.service.features.reservations && (group === 'list' || group === 'zset');
+  try {
+    const found = await requests.execute(mayBeReserved ? probeOf(key, group) : { type: 'inspect', key });
+    return found.type === 'get' ? found.value !== null : found.type === 'inspect' && found.of === group;
+  } catch (error) {
+    if (error instanceof DcacheError && error.code === 'WRONG_TYPE') return false;
+    throw error;
+  }
+}
+
+function findingOf(attempt: Promise<Reply>, { kind }: Waiting): Promise<Finding<Reply>> {
+  return attempt.then(
+    (reply) => (reply === YIELDED ? 'unsure' : isNothing(reply) ? 'nothing' : { result: reply }),
+    (error: unknown) => findingAfter(error, kind !== undefined),
+  );
+}
+
+/**
+ * Interprets a failed attempt. A client whose pop may have succeeded without reaching it is disconnected, as if Redis
+ * had died at that moment. Workers know how to handle that, whereas some stop for good after an error.
+ */
+function findingAfter(error: unknown, takes: boolean): Finding<Reply> {
+  if (error instanceof DcacheError && error.code !== 'INTERNAL') {
+    if (error.outcome === 'unknown') return takes ? { result: HUNG_UP } : 'unsure';
+    if (error.retryable) return 'unsure';
+  }
+  return { result: failureReply(error, takes) };
+}
+
+function isNothing(reply: Reply): boolean {
+  if (typeof reply !== 'object' || reply === null || !('type' in reply)) return reply === null;
+  return reply.type === 'no-array' || (reply.type === 'written' && NOTHING.some((none) => none.equals(reply.bytes)));
+}
+
+function isWrongType(reply: Reply): boolean {
+  if (typeof reply !== 'object' || reply === null || !('type' in reply) || reply.type !== 'written') return false;
+  return toLatin1(reply.bytes.subarray(0, 1 + WRONG_TYPE.length)) === `-${WRONG_TYPE}`;
+}
+
+/**
+ * Parses a timeout into ms. A timeout of 0 means forever.
+ * @throws CommandError if it is invalid.
+ */
+function timeoutIn(bytes: Buffer | undefined): number {
+  const text = (bytes ?? '').toString('latin1');
+  const seconds = /^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i.test(text) ? Number(text) : NaN;
+  if (!Number.isFinite(seconds)) throw new CommandError('ERR timeout is not a float or out of range');
+  if (seconds < 0) throw new CommandError('ERR timeout is negative');
+  return seconds === 0 ? Infinity : Math.ceil(1000 * seconds);
+}

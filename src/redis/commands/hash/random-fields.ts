@@ -1,0 +1,115 @@
+/**
+ * Picks random fields of a hash or set, each from a bucket at a random position. The choice is made once, and only its
+ * outcome is replicated.
+ */
+import { EMPTY_BYTES, toLatin1 } from '../../../base/bytes.js';
+import { DcacheError } from '../../../base/errors.js';
+import { LargeMap } from '../../../base/large-map.js';
+import { LIMITS } from '../../../base/limits.js';
+import { ITEMS_PER_PIECE, mapPaced, type Paced } from '../../../base/paced.js';
+import { SCAN_END } from '../../../core/store/collections/buckets.js';
+import { eachFieldIn, type Field, fieldsIn } from '../../../core/store/collections/fields.js';
+import { pageIn } from '../../../core/store/collections/hash-answers.js';
+import { CommandError, wrongType } from '../../exec/definition/command.js';
+import type { CommandContext } from '../../exec/definition/handler.js';
+
+/**
+ * The approximate size of a bucket. If the draws would read as much as the whole collection, it is read once instead.
+ */
+const DRAW_BYTES = 2 * 1024;
+/** After this many draws per field, either most buckets are empty or the counted fields have been removed. */
+const MAX_DRAWS = 64;
+/** The overhead of a field in a reply, in addition to its own bytes. */
+const REPLY_BYTES = 16;
+
+/** A command that runs again must make the same choices, so they come from its context. */
+export const below = ({ random }: CommandContext, count: number): number => Math.floor(random() * count);
+
+/** Limits a reply of random elements, which may repeat without end. */
+export const maxRandomBytes = ({ canBeStaged }: CommandContext): number =>
+  canBeStaged === true ? LIMITS.maxAtomicBytes : LIMITS.maxRedisKeysReplyBytes;
+
+/**
+ * Works like `randomFields` with a positive count, also for a collection too large to read in one request. In that case
+ * it scans from a random position: the scan order follows the hash of the names, so any stretch of it is a fair sample.
+ */
+export function* distinctRandomFields(
+  context: CommandContext,
+  key: Uint8Array,
+  of: 'hash' | 'set',
+  count: number,
+): Paced<readonly Field[]> {
+  const { fieldCount = 0, valueBytes } = context.keyspace.ask({ type: 'inspect', key });
+  if (fieldCount === 0 || valueBytes <= LIMITS.maxTransactionBytes) return yield* randomFields(context, key, of, count);
+  const wanted = Math.min(count, fieldCount);
+  const picked = new LargeMap<Field>();
+  let [from, wraps] = [below(context, SCAN_END), 0];
+  do {
+    const limit = Math.min(Math.max(1, wanted - picked.size), LIMITS.maxScanPage);
+    const { next, fields } = pageIn(
+      context.keyspace.ask({ type: 'get', key, hash: { type: 'page', from, limit, of } }).value,
+    );
+    const fresh = fields.filter(({ name }) => !picked.has(toLatin1(name)));
+    for (const field of yield* pickedAmong(context, fresh, wanted - picked.size))
+      picked.set(toLatin1(field.name), field);
+    if (next === 0) wraps++;
+    from = next;
+    yield;
+  } while (picked.size < wanted && wraps < 2);
+  return yield* mapPaced(picked.values(), (field) => field);
+}
+
+/**
+ * @param count The number of distinct fields, or all if there are fewer. A negative count returns exactly that many,
+ *   possibly with repeats.
+ */
+export function* randomFields(
+  context: CommandContext,
+  key: Uint8Array,
+  of: 'hash' | 'set',
+  count: number,
+): Paced<readonly Field[]> {
+  const { found, fieldCount, valueBytes, of: held = 'hash' } = context.keyspace.ask({ type: 'inspect', key });
+  if (!found) return [];
+  if (fieldCount === undefined || held !== of) throw wrongType();
+  const wanted = Math.abs(count);
+  if (wanted * DRAW_BYTES < valueBytes && 2 * wanted < fieldCount) {
+    const drawn = new Map<string | number, Field>();
+    let unfetched: DcacheError | undefined;
+    for (let draw = 0; drawn.size < wanted && draw < wanted * (unfetched ? 1 : MAX_DRAWS); draw++) {
+      const [at, share] = [below(context, SCAN_END), context.random()];
+      try {
+        const { value } = context.keyspace.ask({ type: 'get', key, hash: { type: 'some', at, of } });
+        const fields = fieldsIn(value ?? EMPTY_BYTES);
+        const field = fields[Math.floor(share * fields.length)];
+        if (field !== undefined) drawn.set(count < 0 ? draw : toLatin1(field.name), field);
+      } catch (error) {
+        // The buckets of another partition that the remaining draws miss are fetched in the same round trip.
+        if (!(error instanceof DcacheError) || error.code !== 'OVERLOADED') throw error;
+        unfetched = error;
+      }
+      if (context.isPauseDue === true) yield;
+    }
+    if (unfetched !== undefined) throw unfetched;
+    if (drawn.size === wanted) return [...drawn.values()];
+  }
+  const { value } = context.keyspace.ask({ type: 'get', key, hash: { type: 'all', of } });
+  return yield* pickedAmong(context, yield* mapPaced(eachFieldIn(value ?? EMPTY_BYTES), (field) => field), count);
+}
+
+/** Works like `randomFields` on an array of all fields, which it reorders (Fisher-Yates). */
+export function* pickedAmong(context: CommandContext, fields: Field[], count: number): Paced<readonly Field[]> {
+  const picked: Field[] = [];
+  for (let bytes = 0; picked.length < Math.abs(count);) {
+    const index = below(context, fields.length);
+    const field = fields[index];
+    if (field === undefined) break;
+    if (picked.push(field) % ITEMS_PER_PIECE === 0) yield;
+    if (count > 0) fields.copyWithin(index, -1).pop();
+    bytes += field.name.length + field.value.length + REPLY_BYTES;
+    if (bytes > maxRandomBytes(context)) {
+      throw new CommandError(`ERR the reply would exceed ${maxRandomBytes(context)} bytes; request fewer elements`);
+    }
+  }
+  return picked;
+}

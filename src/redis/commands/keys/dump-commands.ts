@@ -1,0 +1,217 @@
+/** Implements DUMP and RESTORE, which tools use to copy keys between servers. */
+import { asDcacheError } from '../../../base/errors.js';
+import { LIMITS } from '../../../base/limits.js';
+import { finished, ITEMS_PER_PIECE, type Paced } from '../../../base/paced.js';
+import type { Collection } from '../../../core/store/collection.js';
+import { anyIn } from '../../../core/store/collections/hash-answers.js';
+import { ALWAYS, FOREVER, type Lifetime, type PinnedValue, type SeenKey } from '../../../core/store/requests.js';
+import { compacted } from '../../../core/types/elements.js';
+import {
+  arg,
+  type Command,
+  CommandError,
+  endOf,
+  integer,
+  lifetimeAfter,
+  syntaxError,
+  toCommand,
+  word,
+} from '../../exec/definition/command.js';
+import type { CommandContext, Handler } from '../../exec/definition/handler.js';
+import { Pace } from '../../exec/pacing.js';
+import { runHandler } from '../../exec/run-command.js';
+import { putCollection } from '../../fallback/index.js';
+import {
+  decodeInPieces,
+  type DumpedValue,
+  DumpError,
+  dumpInPieces,
+  dumpOfParts,
+  encodeCollectionDump,
+  encodeDump,
+} from '../../rdb/dump-format.js';
+import { joined } from '../../resp/large-replies.js';
+import { OK, type Pieces, type Reply } from '../../resp/replies.js';
+import type { RedisClient } from '../../server/redis-client.js';
+
+/** The size above which processing takes more than about a millisecond. */
+const LARGE_BYTES = 256 * 1024;
+
+/** A dump of this size expands at most a hundredfold, so its value fits in one transaction. */
+const SMALL_DUMP_BYTES = 4 * 1024;
+
+const dump: Handler = ({ keyspace }, args) => {
+  const answer = keyspace.ask({ type: 'get', key: arg(args, 0), hash: { type: 'any' } }).value;
+  if (answer === null) return null;
+  const { of, value } = anyIn(answer);
+  return dumpOf(of, value);
+};
+
+function dumpOf(of: Collection | undefined, value: Uint8Array): Reply {
+  // All fields of the hash have expired.
+  if (of !== undefined && value.length === 0) return null;
+  const whole = (): Buffer => (of === undefined ? encodeDump(value) : encodeCollectionDump(of, value));
+  if (value.length < LARGE_BYTES) return whole();
+  return { type: 'large', whole, inPieces: () => dumpInPieces(of, value) };
+}
+
+/**
+ * Runs `dump` as a standalone command. A large string is sent without copying, and the connection's other requests for
+ * the key wait until its type is known.
+ */
+function dumpInPlace(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
+  const key = arg(args, 0);
+  return client.requests.change(key, 'read', async (askNow) => {
+    try {
+      const answer = await askNow({ type: 'get', key, pin: true });
+      if (answer.type === 'pinned') return pinnedDump(answer.value);
+      return answer.type === 'get' && answer.value !== null ? dumpOf(undefined, answer.value) : null;
+    } catch (error) {
+      if (asDcacheError(error).code !== 'WRONG_TYPE') throw error;
+      const found = await askNow({ type: 'inspect', key });
+      const of = (found.type === 'inspect' && found.of) || 'hash';
+      const answer = await askNow({ type: 'get', key, hash: { type: 'all', of }, pin: true });
+      if (answer.type === 'pinned') return largeDump(of, answer.value);
+      return answer.type === 'get' && answer.value !== null ? dumpOf(of, answer.value) : null;
+    }
+  });
+}
+
+function largeDump(of: Collection, value: PinnedValue): Reply {
+  function* inPieces(): Pieces {
+    return yield* dumpInPieces(of, yield* joined(value));
+  }
+  return { type: 'large', whole: () => finished(inPieces()), inPieces };
+}
+
+function pinnedDump(value: PinnedValue): Reply {
+  function* inPieces(): Pieces {
+    const parts = yield* dumpOfParts(value.parts);
+    const bytes = parts.reduce((sum, { length }) => sum + length, 0);
+    return { type: 'pinned', value: { parts, bytes, release: () => value.release() } };
+  }
+  return { type: 'large', whole: () => finished(inPieces()), inPieces };
+}
+
+function* valueIn(payload: Buffer, indexesGroups: boolean): Generator<undefined, DumpedValue, undefined> {
+  try {
+    return yield* decodeInPieces(payload, LIMITS.maxValueBytes, indexesGroups);
+  } catch (error) {
+    throw error instanceof DumpError ? new CommandError(error.message, { cause: error }) : error;
+  }
+}
+
+function* restore(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
+  const { keyspace, indexesGroups, allowsCompactTrees, notify } = context;
+  const { key, lifetime, replaces } = targetOf(args);
+  if (!replaces && keyspace.ask({ type: 'inspect', key }).found) keyExists();
+  const dumped = yield* valueIn(arg(args, 2), indexesGroups);
+  const { deleted } = keyspace.ask({ type: 'delete', key, condition: ALWAYS });
+  if (dumped.of === undefined)
+    keyspace.ask({ type: 'set', key, value: dumped.value, lifetime, condition: ALWAYS, returnOld: false });
+  else {
+    const fields = dumped.of === 'zset' && allowsCompactTrees ? compacted(dumped.fields) : dumped.fields;
+    for (let at = 0; at < fields.length; at += ITEMS_PER_PIECE) {
+      if (at > 0) yield;
+      keyspace.ask({
+        type: 'change-hash',
+        key,
+        change: { type: 'set', fields: fields.slice(at, at + ITEMS_PER_PIECE), of: dumped.of },
+      });
+    }
+    if (lifetime.type !== 'forever') keyspace.ask({ type: 'expire', key, lifetime });
+  }
+  // An expiry time in the past only deletes what was there.
+  const { found } = keyspace.ask({ type: 'inspect', key });
+  // As in Redis, a replaced key counts as new.
+  if (found && deleted) notify('n', 'new', key);
+  if (found) notify('g', 'restore', key);
+  else if (deleted) notify('g', 'del', key);
+  return OK;
+}
+
+/**
+ * Runs a lone RESTORE before cluster version 10. The payload is decoded here in pieces, and the connection's other requests for
+ * the key wait meanwhile.
+ */
+function restoreInPieces(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
+  const target = targetOf(args);
+  return client.requests.change(arg(args, 0), 'data', async (askNow) => {
+    const indexesGroups = client.node.service.features.consumerIndexes;
+    const dumped = await new Pace().through(valueIn(arg(args, 2), indexesGroups));
+    const { key, lifetime, replaces } = target;
+    if (dumped.of === undefined) {
+      const condition = replaces ? ALWAYS : ({ type: 'absent' } as const);
+      const answer = await askNow({ type: 'set', key, value: dumped.value, lifetime, condition, returnOld: false });
+      return answer.type === 'set' && answer.applied ? OK : keyExists();
+    }
+    return (await putCollection(askNow, key, { ...dumped, lifetime }, unchangedFor(target))) === undefined
+      ? keyExists()
+      : OK;
+  });
+}
+
+interface Target {
+  readonly key: Uint8Array;
+  readonly lifetime: Lifetime;
+  readonly replaces: boolean;
+}
+
+/** Parses the arguments other than the payload, so that their errors are reported first, as in Redis. */
+function targetOf(args: readonly Buffer[]): Target {
+  const key = arg(args, 0);
+  const given = integer(arg(args, 1));
+  if (given < 0) throw new CommandError('ERR Invalid TTL value, must be >= 0');
+  let replaces = false;
+  let isAbsolute = false;
+  let hasUse = false;
+  for (let i = 3; i < args.length; i++) {
+    const option = word(args, i);
+    if (option === 'replace') replaces = true;
+    else if (option === 'absttl') isAbsolute = true;
+    // The idle time and access frequency are validated and ignored.
+    else if (!hasUse && (option === 'idletime' || option === 'freq') && integer(arg(args, i + 1)) >= 0) {
+      hasUse = true;
+      i++;
+    } else throw syntaxError();
+  }
+  const lifetime: Lifetime =
+    given === 0 ? FOREVER : isAbsolute ? { type: 'until', atMs: endOf(BigInt(given)) } : lifetimeAfter(BigInt(given));
+  return { key, lifetime, replaces };
+}
+
+const unchangedFor = ({ key, replaces }: Target): readonly SeenKey[] =>
+  replaces ? [] : [{ key, version: 0, expiresAtMs: null }];
+
+function keyExists(): never {
+  throw new CommandError('BUSYKEY Target key name already exists.');
+}
+
+const DUMP: Command = toCommand('generic', {
+  name: 'dump',
+  arity: 2,
+  flags: ['readonly'],
+  since: '2.6.0',
+  usage: 'key',
+  summary: 'Serializes a value in the RDB format, for RESTORE',
+  isDirect: true,
+  handler: dump,
+  run: (client, args) => (client.node.stagesEverything ? runHandler(client, DUMP, args) : dumpInPlace(client, args)),
+});
+
+const RESTORE: Command = toCommand('generic', {
+  name: 'restore',
+  arity: -4,
+  flags: ['write', 'denyoom'],
+  since: '2.6.0',
+  usage: 'key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',
+  summary: 'Creates a key from the output of DUMP, from this or another server',
+  handler: restore,
+  run(client, args) {
+    const { stagedBatches, collections } = client.node.service.features;
+    const isAtomic = stagedBatches || (collections && arg(args, 2).length <= SMALL_DUMP_BYTES);
+    return isAtomic ? runHandler(client, RESTORE, args) : restoreInPieces(client, args);
+  },
+});
+
+export const DUMP_COMMANDS: readonly Command[] = [DUMP, RESTORE];

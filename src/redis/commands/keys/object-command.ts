@@ -1,0 +1,122 @@
+/** Implements OBJECT, which reports the encoding that Redis would use for a value, for tools that inspect it. */
+import type { Paced } from '../../../base/paced.js';
+import type { Collection } from '../../../core/store/collection.js';
+import { FieldCursor } from '../../../core/store/collections/fields.js';
+import { SortedSet } from '../../../core/types/sorted-set.js';
+import { arg, type Command, CommandError, MAX_INT64, toCommand, word } from '../../exec/definition/command.js';
+import { helpOf } from '../../exec/definition/command-rows.js';
+import type { CommandContext } from '../../exec/definition/handler.js';
+import { scatterGather } from '../../fallback/index.js';
+import type { Reply } from '../../resp/replies.js';
+import type { RedisClient } from '../../server/redis-client.js';
+import { readAll } from '../set/set-commands.js';
+
+/** The thresholds of Redis 7.0's default configuration. */
+const MAX_EMBEDDED_BYTES = 44;
+const MAX_LISTED_FIELDS = 512;
+const MAX_LISTED_MEMBERS = 128;
+const MAX_LISTED_BYTES = 64;
+const MAX_INTEGERS = 512;
+/** The maximum size of one field of a listpack-encoded hash, including its lengths. */
+const LISTED_FIELD_BYTES = 2 * MAX_LISTED_BYTES + 2;
+
+/** Like Redis's LFU counter, the frequency is logarithmic and has eight bits. */
+const frequencyOf = (requests: number): number => Math.min(255, Math.round(10 * Math.log2(1 + requests)));
+
+/** @param requests The recent requests for the key, which only the node that was asked knows. */
+function* inspect(context: CommandContext, args: readonly Buffer[], requests?: number): Paced<Reply> {
+  const subcommand = word(args, 0);
+  if (subcommand === 'help' && args.length === 1) return helpOf(OBJECT_COMMAND);
+  if (!['encoding', 'freq', 'idletime', 'refcount'].includes(subcommand)) {
+    throw new CommandError(`ERR unknown subcommand '${arg(args, 0).toString()}'. Try OBJECT HELP.`);
+  }
+  if (args.length !== 2) throw new CommandError(`ERR wrong number of arguments for 'object|${subcommand}' command`);
+  const key = arg(args, 1);
+  const { found, valueBytes, fieldCount, of = 'hash' } = context.keyspace.ask({ type: 'inspect', key });
+  if (!found) return null;
+  switch (subcommand) {
+    case 'encoding':
+      if (fieldCount === undefined) return encodingOf(context, key, valueBytes);
+      return yield* collectionEncodingOf(context, key, of, valueBytes, fieldCount);
+    case 'freq':
+      if (requests === undefined) throw new CommandError('ERR OBJECT FREQ is not available in a transaction or script');
+      return frequencyOf(requests);
+    case 'refcount':
+      return 1;
+    default:
+      return 0;
+  }
+}
+
+function encodingOf(context: CommandContext, key: Uint8Array, valueBytes: number): Reply {
+  if (valueBytes > MAX_EMBEDDED_BYTES) return 'raw';
+  const { value } = context.keyspace.ask({ type: 'get', key });
+  return value === null ? null : isInteger(Buffer.from(value).toString('latin1')) ? 'int' : 'embstr';
+}
+
+function isInteger(text: string): boolean {
+  if (!/^(?:0|-?[1-9]\d{0,18})$/.test(text)) return false;
+  const value = BigInt(text);
+  return value <= MAX_INT64 && value >= -MAX_INT64 - 1n;
+}
+
+function* collectionEncodingOf(
+  context: CommandContext,
+  key: Uint8Array,
+  of: Collection,
+  valueBytes: number,
+  fieldCount: number,
+): Paced<Reply> {
+  switch (of) {
+    case 'hash':
+      return hashEncodingOf(context, key, valueBytes, fieldCount);
+    case 'set': {
+      const members = fieldCount > MAX_INTEGERS ? [] : yield* readAll(context.keyspace, key);
+      const areIntegers = members.every((member) => isInteger(Buffer.from(member).toString('latin1')));
+      return members.length > 0 && areIntegers ? 'intset' : 'hashtable';
+    }
+    case 'zset': {
+      // A member accounts for at most its own field, a leaf and a branch. This avoids reading a large set.
+      if (fieldCount > 3 * MAX_LISTED_MEMBERS + 1) return 'skiplist';
+      const set = SortedSet.open(context.keyspace, key);
+      if (set.count > MAX_LISTED_MEMBERS) return 'skiplist';
+      const members = yield* set.slice(0, set.count);
+      return members.some(({ member }) => member.length > MAX_LISTED_BYTES) ? 'skiplist' : 'listpack';
+    }
+    default:
+      return of === 'list' ? 'quicklist' : of;
+  }
+}
+
+function hashEncodingOf(context: CommandContext, key: Uint8Array, valueBytes: number, fieldCount: number): Reply {
+  if (fieldCount > MAX_LISTED_FIELDS || valueBytes > fieldCount * LISTED_FIELD_BYTES) return 'hashtable';
+  const { value } = context.keyspace.ask({ type: 'get', key, hash: { type: 'all' } });
+  if (value === null) return null;
+  const cursor = new FieldCursor(value);
+  while (cursor.next()) {
+    if (Math.max(cursor.name.length, cursor.value.length) > MAX_LISTED_BYTES) return 'hashtable';
+  }
+  return 'listpack';
+}
+
+function run({ requests, protocol, node }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
+  const key = args[1] ?? arg(args, 0);
+  const recent = node.service.activity.busyKeys.requestsFor(key);
+  return requests.change(key, 'read', (ask) =>
+    scatterGather(ask, (context) => inspect(context, args, recent), args, protocol),
+  );
+}
+
+export const OBJECT_COMMAND: Command = toCommand('generic', {
+  name: 'object',
+  arity: -2,
+  flags: ['readonly'],
+  keys: [2, 2, 1],
+  since: '2.2.3',
+  usage: 'ENCODING key | FREQ key | IDLETIME key | REFCOUNT key',
+  summary:
+    "Returns the encoding that Redis would use. FREQ grows with this node's requests for the key in the last 20 to " +
+    '40 seconds, and IDLETIME is 0',
+  run,
+  handler: inspect,
+});

@@ -1,0 +1,125 @@
+/** Turns the arguments of EVAL and its variants into a call, and finds its script. */
+import { createHash } from 'node:crypto';
+import { DcacheError } from '../../../base/errors.js';
+import { nameOf } from '../../../core/store/databases.js';
+import { isStorableKey } from '../../../core/store/request-checks.js';
+import { arg, CommandError, int64, integerFrom, word } from '../../exec/definition/command.js';
+import type { KeyList, ScriptScope } from '../../scripts/program.js';
+import type { RedisClient } from '../../server/redis-client.js';
+
+export const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
+
+/**
+ * Returns the keys, which follow the script and `numkeys`.
+ * @throws CommandError if `numkeys` is invalid.
+ */
+export function keysBehind(args: readonly Buffer[]): readonly Buffer[] {
+  const count = Number(int64(arg(args, 1)));
+  if (count < 0) throw new CommandError("ERR Number of keys can't be negative");
+  if (count > args.length - 2) throw new CommandError("ERR Number of keys can't be greater than number of args");
+  return args.slice(2, 2 + count);
+}
+
+/** Returns whether the user may write. A read-only user's scripts run read-only. */
+export function mayWrite({ authContext }: RedisClient): boolean {
+  try {
+    authContext.may('write');
+    return true;
+  } catch (error) {
+    if (error instanceof DcacheError) return false;
+    throw error;
+  }
+}
+
+export function digestOf(digest: Buffer): string {
+  return digest.toString('latin1').toLowerCase();
+}
+
+/** Fetches a script from another node. Resolves with undefined if no node has it. */
+export async function findElsewhere({ node }: RedisClient, digest: string): Promise<Buffer | undefined> {
+  // It may have been loaded while the request was waiting.
+  const known = node.scripts.texts.find(digest);
+  if (known !== undefined) return known;
+  if (!/^[\da-f]{40}$/.test(digest)) return undefined;
+  const found = await node.scripts.findElsewhere(digest);
+  if (found === undefined) return undefined;
+  const text = Buffer.from(found);
+  node.scripts.texts.add(text);
+  return text;
+}
+
+/** A client's script invocation, without the script's source. */
+export interface Call {
+  readonly client: RedisClient;
+  readonly database: number;
+  readonly keys: readonly Buffer[];
+  /** The declared keys that `keys` leaves out. */
+  readonly unstorable: ScriptScope['unstorable'];
+  readonly args: readonly Buffer[];
+  readonly readsOnly: boolean;
+  readonly listed?: ListedKeys | undefined;
+}
+
+/** The key lists that a program requested with KEYS in earlier runs, and the number of those runs. */
+export interface ListedKeys {
+  readonly lists: readonly KeyList[];
+  readonly runs: number;
+}
+
+export function callOf(client: RedisClient, args: readonly Buffer[], isReadOnly: boolean): Call {
+  const keys = keysBehind(args);
+  const splitsKeys = !keys.every(isStorableKey) && client.node.service.features.unstorableKeys;
+  return {
+    client,
+    database: client.database,
+    keys: splitsKeys ? keys.filter(isStorableKey) : keys,
+    unstorable: splitsKeys
+      ? keys.flatMap((key, index) => (isStorableKey(key) ? [] : { index, name: nameOf(key) }))
+      : undefined,
+    args: args.slice(2 + keys.length),
+    readsOnly: isReadOnly || !mayWrite(client),
+  };
+}
+
+/** Converts FCALL into a call of its library as a script. */
+export function functionCall(
+  client: RedisClient,
+  args: readonly Buffer[],
+  isReadOnly: boolean,
+): { readonly call: Call; readonly text: Buffer } {
+  const found = client.node.functions.find(word(args, 0));
+  if (found === undefined) throw new CommandError('ERR Function not found');
+  integerFrom(-Infinity, arg(args, 1), 'Bad number of keys provided');
+  const readsOnly = found.flags.includes('no-writes');
+  const call = callOf(client, args, readsOnly);
+  if (isReadOnly && !readsOnly)
+    throw new CommandError('ERR Can not execute a script with write flag using *_ro command.');
+  return { call: { ...call, args: [arg(args, 0), ...call.args] }, text: found.text };
+}
+
+export function scopeOf({ client, database, keys, listed, unstorable }: Call): ScriptScope {
+  const prefixes = client.authContext.user?.prefixes ?? [];
+  const isCluster = client.node.owners !== undefined;
+  return { database, isCluster, declared: keys.length, prefixes, lists: listed?.lists, unstorable };
+}
+
+interface TextFacts {
+  /** The digest by which the script is sent; empty if the script is short enough to be sent as text. */
+  readonly digest: string;
+  /** Nodes of older releases cannot decode a program with this flag, and cannot publish from scripts. */
+  readonly mayPublish: boolean;
+}
+
+const SHORT_TEXT_BYTES = 512;
+/** Caches the facts about a script's source for as long as the source is retained. */
+const FACTS = new WeakMap<Buffer, TextFacts>();
+
+export function factsOf(text: Buffer): TextFacts {
+  let facts = FACTS.get(text);
+  if (facts === undefined) {
+    const digest = text.length <= SHORT_TEXT_BYTES ? '' : createHash('sha1').update(text).digest('hex');
+    facts = { digest, mayPublish: /publish/i.test(text.toString('latin1')) };
+    FACTS.set(text, facts);
+  }
+  return facts;
+}

@@ -1,0 +1,181 @@
+/** Implements CLIENT, which inspects, names and closes the connections to this port of the node. */
+import {
+  arg,
+  type Command,
+  CommandError,
+  integer,
+  integerFrom,
+  NO_KEYS,
+  syntaxError,
+  word,
+} from '../../exec/definition/command.js';
+import { errorReply, OK, type Reply } from '../../resp/replies.js';
+import type { RedisClient } from '../../server/redis-client.js';
+import { beginTracking, caching, redirectOf, trackingInfo } from '../../tracking/tracking-commands.js';
+import { flagsOf, matchingClients } from './client-filters.js';
+
+/** Validates a client name, which appears in lists with space-separated fields. */
+export function clientName(bytes: Buffer): string {
+  if (bytes.some((byte) => byte <= 0x20 || byte > 0x7e)) {
+    throw new CommandError('ERR Client names cannot contain spaces, newlines or special characters.');
+  }
+  return bytes.toString('latin1');
+}
+
+function describe(client: RedisClient): string {
+  const { id, address, localAddress, name, database, connectedAtMs, askedAtMs, protocol, library } = client;
+  const { libraryVersion, lastCommand } = client;
+  const [age, idle] = [connectedAtMs, askedAtMs].map((ms) => Math.floor((performance.now() - ms) / 1000));
+  const queued = client.transaction?.queued.length ?? -1;
+  const [input, output] = client.buffered();
+  return `id=${id} addr=${address} laddr=${localAddress} fd=-1 name=${name} age=${age} idle=${idle} flags=${flagsOf(client)} db=${database} sub=${client.listensTo('channel')} psub=${client.listensTo('pattern')} ssub=${client.listensTo('shard')} multi=${queued} qbuf=${input} omem=${output} cmd=${lastCommand} user=${client.userName} redir=${redirectOf(client)} resp=${protocol} lib-name=${library} lib-ver=${libraryVersion}\n`;
+}
+
+function setInfo(client: RedisClient, args: readonly Buffer[]): Reply {
+  const attribute = word(args, 1);
+  const value = clientName(arg(args, 2));
+  if (attribute === 'lib-name') client.library = value;
+  else if (attribute === 'lib-ver') client.libraryVersion = value;
+  else throw new CommandError(`ERR Unrecognized option '${arg(args, 1).toString()}'`);
+  return OK;
+}
+
+/** Closes the matching connections. Each still gets the replies to its earlier requests. */
+function kill(client: RedisClient, args: readonly Buffer[]): Reply {
+  client.authContext.may('admin');
+  const isByAddress = args.length === 1;
+  const found = isByAddress
+    ? [...client.others].filter(({ address }) => address === arg(args, 0).toString())
+    : matchingClients(client, args, 'kill');
+  if (isByAddress && found.length === 0) throw new CommandError('ERR No such client');
+  for (const other of found) other.hangUp();
+  return isByAddress ? OK : found.length;
+}
+
+/**
+ * Unblocks another client.
+ * @param args The arguments after UNBLOCK.
+ */
+function unblock({ others }: RedisClient, args: readonly Buffer[]): Reply {
+  const number = integer(arg(args, 0));
+  const mode = args.length < 2 ? 'timeout' : word(args, 1);
+  if (args.length > 2 || (mode !== 'timeout' && mode !== 'error')) {
+    throw new CommandError('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR');
+  }
+  const wait = [...others].find(({ id }) => id === number)?.wait;
+  const isError = mode === 'error';
+  wait?.stop(isError ? errorReply('UNBLOCKED client unblocked via CLIENT UNBLOCK') : { type: 'no-array' });
+  return wait === undefined ? 0 : 1;
+}
+
+async function pause({ authContext, node }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
+  authContext.may('admin');
+  const mode = args.length > 1 ? word(args, 1) : 'all';
+  if (args.length > 2 || (mode !== 'all' && mode !== 'write'))
+    throw new CommandError('ERR CLIENT PAUSE mode must be WRITE or ALL');
+  const ms = integerFrom(-Infinity, arg(args, 0), 'timeout is not an integer or out of range');
+  if (ms < 0) throw new CommandError('ERR timeout is negative');
+  await node.pause.begin(mode, ms);
+  return OK;
+}
+
+function isOn(args: readonly Buffer[], index: number): boolean {
+  const text = word(args, index);
+  if (text !== 'on' && text !== 'off') throw syntaxError();
+  return text === 'on';
+}
+
+/** The number of arguments of each subcommand, including its name. A negative number is a minimum. */
+const ARITY: ReadonlyMap<string, number> = new Map([
+  ['setname', 2],
+  ['getname', 1],
+  ['setinfo', 3],
+  ['id', 1],
+  ['info', 1],
+  ['kill', -2],
+  ['no-evict', 2],
+  ['no-touch', 2],
+  ['getredir', 1],
+  ['trackinginfo', 1],
+  ['tracking', -2],
+  ['caching', 2],
+  ['reply', 2],
+  ['unblock', -2],
+  ['capa', -2],
+  ['pause', -2],
+  ['unpause', 1],
+]);
+
+function run(client: RedisClient, args: readonly Buffer[]): Reply | Promise<Reply> {
+  const subcommand = word(args, 0);
+  const arity = ARITY.get(subcommand) ?? args.length;
+  if (arity > 0 ? args.length !== arity : args.length < -arity) {
+    throw new CommandError(`ERR wrong number of arguments for 'client|${subcommand}' command`);
+  }
+  switch (subcommand) {
+    case 'setname':
+      client.name = clientName(arg(args, 1));
+      return OK;
+    case 'getname':
+      return client.name === '' ? null : client.name;
+    case 'setinfo':
+      return setInfo(client, args);
+    case 'id':
+      return client.id;
+    case 'info':
+      return { type: 'text', text: describe(client) };
+    case 'list':
+      return { type: 'text', text: matchingClients(client, args.slice(1), 'list').map(describe).join('') };
+    case 'kill':
+      return kill(client, args.slice(1));
+    case 'no-evict':
+      // dcache never evicts clients, so the option is only validated.
+      isOn(args, 1);
+      return OK;
+    case 'no-touch':
+      client.isNoTouch = isOn(args, 1);
+      return OK;
+    case 'capa':
+      if (args.some((_, i) => word(args, i) === 'redirect')) client.capabilities = 'r';
+      return OK;
+    case 'pause':
+      return pause(client, args.slice(1));
+    case 'unpause':
+      client.authContext.may('admin');
+      return client.node.pause.end().then(() => OK);
+    case 'getredir':
+      return redirectOf(client);
+    case 'tracking':
+      if (isOn(args, 1)) return beginTracking(client, args.slice(2));
+      client.stopTracking();
+      return OK;
+    case 'caching':
+      return caching(client, args.slice(1));
+    case 'trackinginfo':
+      return trackingInfo(client);
+    case 'reply':
+      // The count includes this command.
+      client.silentCommands =
+        word(args, 1) === 'skip' ? Math.max(2, client.silentCommands) : isOn(args, 1) ? 0 : Infinity;
+      return OK;
+    case 'unblock':
+      return unblock(client, args.slice(1));
+    default:
+      throw new CommandError(`ERR unknown subcommand '${arg(args, 0).toString()}'. Try CLIENT HELP.`);
+  }
+}
+
+export const CLIENT_COMMAND: Command = {
+  name: 'client',
+  arity: -2,
+  flags: ['fast', 'loading', 'stale'],
+  since: '2.4.0',
+  keys: NO_KEYS,
+  group: 'connection',
+  usage:
+    'SETNAME name | GETNAME | SETINFO (LIB-NAME name | LIB-VER version) | ID | INFO | LIST [filter value ...] | KILL (address | filter value [filter value ...]) | PAUSE milliseconds [WRITE | ALL] | UNPAUSE | CAPA capability [capability ...] | NO-EVICT (ON | OFF) | NO-TOUCH (ON | OFF) | REPLY (ON | OFF | SKIP) | TRACKING (ON | OFF) [REDIRECT id] [BCAST | OPTIN | OPTOUT] [PREFIX prefix ...] [NOLOOP] | CACHING (YES | NO) | TRACKINGINFO | GETREDIR | UNBLOCK id [TIMEOUT | ERROR]',
+  summary:
+    'Lists, names and closes the connections to this node, pauses those of all nodes, and controls client-side caching',
+  isBarrier: true,
+  run,
+};

@@ -1,0 +1,173 @@
+/** Implements the Pub/Sub commands. Channels are cluster-wide (links/pubsub). */
+import { matchesGlob } from '../../../base/glob.js';
+import { LIMITS } from '../../../base/limits.js';
+import type { Subject } from '../../../net/protocols/pubsub/channels.js';
+import { arg, type Command, CommandError, type CommandFlag, NO_KEYS, word } from '../../exec/definition/command.js';
+import type { Reply } from '../../resp/replies.js';
+import type { RedisClient } from '../../server/redis-client.js';
+
+const FLAGS: readonly CommandFlag[] = ['pubsub', 'loading', 'stale'];
+const LISTENING: readonly CommandFlag[] = ['pubsub', 'noscript', 'loading', 'stale'];
+export const CHANNEL_NOT_ALLOWED =
+  'NOPERM this user has no permissions to access one of the channels used as arguments';
+
+function requireNames({ node, authContext }: RedisClient, names: readonly Buffer[], subject: Subject): void {
+  const isAllowed = names.every((name) => node.broker.mayUse(authContext, name, subject));
+  if (!isAllowed) throw new CommandError(CHANNEL_NOT_ALLOWED);
+}
+
+const begin =
+  (subject: Subject) =>
+  (client: RedisClient, names: readonly Buffer[]): Promise<Reply> => {
+    const add = (): Promise<Reply> => {
+      requireNames(client, names, subject);
+      return client.listening.add(subject, names);
+    };
+    // Clients resubscribe as soon as a node listens again, and do not retry.
+    return client.authContext.mustWait ? client.node.service.access.untilKnown().then(add) : add();
+  };
+
+const end =
+  (subject: Subject) =>
+  (client: RedisClient, names: readonly Buffer[]): Reply =>
+    client.listening.remove(subject, names);
+
+/** Publishes a message after all earlier writes on the same connection have completed. */
+const publish =
+  (isSharded: boolean) =>
+  async (client: RedisClient, args: readonly Buffer[]): Promise<Reply> => {
+    const [channel, data] = [arg(args, 0), arg(args, 1)];
+    if (channel.length + data.length > LIMITS.maxPublishedBytes)
+      throw new CommandError(`ERR a message has at most ${LIMITS.maxPublishedBytes} bytes; nothing was published`);
+    const { pubSub, service } = client.node;
+    const sent = await client.requests.alone(async () => {
+      if (client.authContext.mustWait) await service.access.untilKnown();
+      client.authContext.may('write');
+      requireNames(client, [channel], 'channel');
+      return { receivers: pubSub.publish(isSharded, channel, data) };
+    });
+    return sent.receivers;
+  };
+
+async function pubSub({ node }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
+  const subcommand = word(args, 0);
+  const names = args.slice(1);
+  const subject = subcommand.startsWith('shard') ? 'shard' : 'channel';
+  switch (subcommand) {
+    case 'channels':
+    case 'shardchannels': {
+      const [pattern] = names;
+      if (names.length > 1) throw wrongArguments(subcommand);
+      const all = await node.pubSub.names(subject);
+      return pattern === undefined ? all : all.filter((name) => matchesGlob(pattern, name));
+    }
+    case 'numsub':
+    case 'shardnumsub': {
+      const counts = await node.pubSub.count(subject, names);
+      return names.flatMap((name, i) => [name, counts[i] ?? 0]);
+    }
+    case 'numpat':
+      if (names.length > 0) throw wrongArguments(subcommand);
+      return (await node.pubSub.names('pattern')).length;
+    default:
+      throw new CommandError(`ERR unknown subcommand '${arg(args, 0).toString()}'. Try PUBSUB HELP.`);
+  }
+}
+
+function wrongArguments(subcommand: string): CommandError {
+  return new CommandError(`ERR wrong number of arguments for 'pubsub|${subcommand}' command`);
+}
+
+type Row = Omit<Command, 'group' | 'keys'>;
+
+const ROWS: readonly Row[] = [
+  {
+    name: 'subscribe',
+    arity: -2,
+    flags: LISTENING,
+    since: '2.0.0',
+    usage: 'channel [channel ...]',
+    summary: 'Subscribes to channels; a message published on any node reaches subscribers on all nodes',
+    isBarrier: true,
+    run: begin('channel'),
+  },
+  {
+    name: 'unsubscribe',
+    arity: -1,
+    flags: LISTENING,
+    since: '2.0.0',
+    usage: '[channel [channel ...]]',
+    summary: 'Unsubscribes from channels, or from all if none is given',
+    run: end('channel'),
+  },
+  {
+    name: 'psubscribe',
+    arity: -2,
+    flags: LISTENING,
+    since: '2.0.0',
+    usage: 'pattern [pattern ...]',
+    summary: 'Subscribes to the channels that match a pattern',
+    isBarrier: true,
+    run: begin('pattern'),
+  },
+  {
+    name: 'punsubscribe',
+    arity: -1,
+    flags: LISTENING,
+    since: '2.0.0',
+    usage: '[pattern [pattern ...]]',
+    summary: 'Unsubscribes from patterns, or from all if none is given',
+    run: end('pattern'),
+  },
+  {
+    name: 'ssubscribe',
+    arity: -2,
+    flags: LISTENING,
+    since: '7.0.0',
+    usage: 'shardchannel [shardchannel ...]',
+    summary: 'Subscribes to shard channels, on any node',
+    isBarrier: true,
+    run: begin('shard'),
+  },
+  {
+    name: 'sunsubscribe',
+    arity: -1,
+    flags: LISTENING,
+    since: '7.0.0',
+    usage: '[shardchannel [shardchannel ...]]',
+    summary: 'Unsubscribes from shard channels, or from all if none is given',
+    run: end('shard'),
+  },
+  {
+    name: 'publish',
+    arity: 3,
+    flags: [...FLAGS, 'fast'],
+    since: '2.0.0',
+    usage: 'channel message',
+    summary:
+      "Publishes a message once the connection's earlier writes are done, and returns the number of " +
+      'subscribers on all nodes',
+    run: publish(false),
+  },
+  {
+    name: 'spublish',
+    arity: 3,
+    flags: [...FLAGS, 'fast'],
+    since: '7.0.0',
+    usage: 'shardchannel message',
+    summary: 'Publishes a message to a shard channel',
+    run: publish(true),
+  },
+  {
+    name: 'pubsub',
+    arity: -2,
+    flags: FLAGS,
+    since: '2.8.0',
+    usage:
+      'CHANNELS [pattern] | NUMSUB [channel [channel ...]] | NUMPAT | SHARDCHANNELS [pattern] | SHARDNUMSUB [shardchannel [shardchannel ...]]',
+    summary: 'Lists channels and counts subscribers across all nodes',
+    run: pubSub,
+  },
+];
+
+export const PUBSUB_COMMANDS: readonly Command[] = ROWS.map((row) => ({ ...row, keys: NO_KEYS, group: 'pubsub' }));

@@ -1,0 +1,88 @@
+/** Looks up the command of a request, and checks whether its client may run it on this node now. */
+import { LIMITS } from '../../../base/limits.js';
+import { unsupportedReason } from '../../commands/unsupported-commands.js';
+import { failureText } from '../../resp/error-replies.js';
+import type { RedisRequest } from '../../resp/request-parser.js';
+import { redirection } from '../../server/redirection.js';
+import type { RedisClient } from '../../server/redis-client.js';
+import { type Command, CommandError, hasArity, roleOf } from './command.js';
+
+/** The commands allowed while subscribed in RESP2, which cannot distinguish replies from messages. */
+const WHILE_LISTENING = new Set(
+  'subscribe unsubscribe psubscribe punsubscribe ssubscribe sunsubscribe ping quit reset'.split(' '),
+);
+
+const NOT_A_DATA_PORT = 'this is the Sentinel port: SENTINEL MASTERS lists the addresses that serve data';
+
+/**
+ * Returns the command or the error that refuses it. Undefined means that the connection must be closed, as when Redis
+ * deletes a user; the client authenticates again when it reconnects.
+ */
+export function findCommand(
+  commands: ReadonlyMap<string, Command>,
+  client: RedisClient,
+  { name, args, excessBytes }: RedisRequest,
+): Command | CommandError | undefined {
+  client.askedAtMs = performance.now();
+  const command = commands.get(name);
+  if (command === undefined) return new CommandError(unknownCommand(client, args));
+  client.lastCommand = name;
+  if (excessBytes > 0) {
+    const limits = `at most ${LIMITS.maxRedisRequestBytes} are allowed, and ${LIMITS.maxValueBytes} for a value`;
+    return new CommandError(`ERR the request has ${excessBytes} bytes, ${limits}; nothing was changed`);
+  }
+  const fits = hasArity(command, args.length);
+  const { owners } = client.node;
+  const role = roleOf(command);
+  if (role !== undefined) {
+    if (client.authContext.mustComeAgain) return undefined;
+    try {
+      client.authContext.may(role);
+    } catch (error) {
+      client.stats.onRejected(name);
+      return new CommandError(failureText(error));
+    }
+  }
+  if (fits && client.node.isLoading && !runsWhileLoading(command)) {
+    client.stats.onRejected(name);
+    return client.node.hangsUp ? undefined : new CommandError('LOADING Redis is loading the dataset in memory');
+  }
+  // Clients that send only transactions may not refresh their slot map, so their commands are forwarded.
+  const mayMove = fits && client.transaction === undefined;
+  const elsewhere = mayMove && owners && redirection(owners, command, args.slice(1));
+  if (elsewhere) return new CommandError(elsewhere);
+  if (fits && client.isListening && client.protocol === 2 && !WHILE_LISTENING.has(name)) {
+    const allowed = '(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET';
+    return new CommandError(`ERR Can't execute '${name}': only ${allowed} are allowed in this context`);
+  }
+  if (fits) return command.variantFor?.(args) ?? command;
+  client.stats.onRejected(name);
+  return new CommandError(`ERR wrong number of arguments for '${name}' command`);
+}
+
+/**
+ * Returns whether a command may run while the node is loading. As in Redis, PING reports the loading, which is how
+ * scripts wait for it. EXEC must end its transaction in any case.
+ */
+function runsWhileLoading({ name, flags }: Command): boolean {
+  return name === 'exec' || (name !== 'ping' && flags.includes('loading'));
+}
+
+/** Repeats the check of the role for a command that has waited, since the users were unknown or may have changed. */
+export function authorize(client: RedisClient, command: Command): void {
+  const role = roleOf(command);
+  try {
+    if (role !== undefined) client.authContext.may(role);
+  } catch (error) {
+    if (client.transaction !== undefined) client.transaction.isBroken = true;
+    throw error;
+  }
+}
+
+function unknownCommand({ node }: RedisClient, [name, ...args]: readonly Buffer[]): string {
+  const shown = (bytes: Buffer | undefined): string => `'${(bytes ?? '').toString().slice(0, 128)}'`;
+  const beginning = args.slice(0, 20).map((bytes) => `${shown(bytes)} `);
+  const problem = `ERR unknown command ${shown(name)}, with args beginning with: ${beginning.join('').slice(0, 256)}`;
+  const reason = node.serverMode === 'sentinel' ? NOT_A_DATA_PORT : unsupportedReason(String(name));
+  return reason === undefined ? problem : `${problem}; ${reason}`;
+}

@@ -1,0 +1,247 @@
+/** Sends the commands of a transaction that use keys as one atomic unit, and runs the others after it. */
+import { DcacheError } from '../../../base/errors.js';
+import { LargeMap } from '../../../base/large-map.js';
+import { LIMITS } from '../../../base/limits.js';
+import { filterPaced, forEachPaced, ITEMS_PER_PIECE, mapPaced, type Paced } from '../../../base/paced.js';
+import type { Ask } from '../../../service/ask.js';
+import { type ListedCall, listedEval, listedKeyBuilder } from '../../commands/scripting/listed-scripts.js';
+import type { ListedKeys } from '../../commands/scripting/script-call.js';
+import { listKeys, publishAndReply } from '../../commands/scripting/script-execution.js';
+import { type Retries, retriesFor } from '../../fallback/index.js';
+import { failureReply } from '../../resp/error-replies.js';
+import { isWritten, type Reply } from '../../resp/replies.js';
+import { wantedLists } from '../../scripts/key-lists.js';
+import { textOf, type WatchedKey } from '../../scripts/program.js';
+import type { QueuedCommand, RedisClient } from '../../server/redis-client.js';
+import { executeAtomically } from '../atomic-program.js';
+import { canBeAtomic, spansPartitions } from '../atomicity.js';
+import { isOnFields } from '../command-call.js';
+import { CommandError } from '../definition/command.js';
+import { databaseBehind } from '../definition/database-number.js';
+import { keysAmong } from '../definition/key-arguments.js';
+import { Pace } from '../pacing.js';
+import { isTooLarge } from '../program-request.js';
+import { NoMemoryToStage } from '../staged-request.js';
+import { argumentBytes, elementsAmong, exceeds, needsStaging } from '../unit-size.js';
+import { ANY_KEY, routingKeys } from '../unstorable-keys.js';
+import { isUntouchedTransaction, NO_TOUCH } from '../untouched-read.js';
+import { isDirectCall, runDirectTransaction } from './direct-transaction.js';
+import { isBlockingPop, isEval, usesKeys, writes } from './queued-commands.js';
+
+const loadsScript = ({ command, args }: QueuedCommand): boolean =>
+  command.name === 'script' && args[0]?.toString().toLowerCase() === 'load';
+
+/** The replies of commands that have run before their unit, which may be built several times. */
+const EARLY_REPLIES = new WeakMap<QueuedCommand, Reply>();
+
+/** One command of a transaction. Without `keys` it runs on this node, after the others. */
+interface Step {
+  readonly queued: QueuedCommand;
+  readonly keys?: readonly Uint8Array[];
+  /** Set for a command that runs as a script. */
+  readonly listed?: ListedCall;
+  /** Set if the reply is known in advance. */
+  readonly reply?: Reply;
+}
+
+/** The replies of the commands, or the reason why nothing was done. */
+type Outcome = readonly Reply[] | 'changed' | 'tooLarge' | { readonly refusal: Reply; readonly isForSize: boolean };
+
+interface Unit {
+  /** The steps that have keys. */
+  readonly sent: readonly Step[];
+  readonly watched: readonly WatchedKey[];
+  readonly keys: readonly Uint8Array[];
+  readonly bytes: number;
+  readonly readsOnly: boolean;
+  readonly isStaged: boolean;
+}
+
+/**
+ * Returns undefined, without any effect, if the commands have no keys, or if the port or the cluster version does not
+ * let them run atomically. Only a cluster without staged batches returns `tooLarge`.
+ */
+export async function tryAtomically(
+  client: RedisClient,
+  queued: readonly QueuedCommand[],
+  watched: readonly WatchedKey[],
+  keyLists?: ListedKeys,
+): Promise<Outcome | undefined> {
+  const { features } = client.node.service;
+  if (!features.transactions || !queued.some(usesKeys)) return undefined;
+  const steps = await stepsOf(client, queued, keyLists, watched.length > 0);
+  if (steps === undefined) return undefined;
+  const unit = await new Pace().through(unitOf(client, steps, watched));
+  if (unit.keys.length === 0 || !canBeAtomic(client, unit.keys)) return undefined;
+  let outcome: Outcome;
+  try {
+    outcome = await client.requests.alone((ask) => send(client, ask, unit));
+  } catch (error) {
+    if (!(error instanceof DcacheError)) throw error;
+    const isForSize = features.stagedBatches && (isTooLarge(error) || error instanceof NoMemoryToStage);
+    return { refusal: failureReply(error, !unit.readsOnly), isForSize };
+  }
+  if (typeof outcome === 'string') return outcome;
+  if (!('refusal' in outcome)) return repliesOf(client, steps, outcome);
+  const wanted = isWritten(outcome.refusal) ? wantedLists(outcome.refusal.bytes) : undefined;
+  return wanted === undefined
+    ? outcome
+    : tryAtomically(client, queued, watched, await listKeys(client, wanted, keyLists));
+}
+
+function* unitOf(client: RedisClient, steps: readonly Step[], watched: readonly WatchedKey[]): Paced<Unit> {
+  const sent: Step[] = [];
+  const keys = watched.map(({ key }) => key);
+  let [elements, bytes, readsOnly] = [0, 0, true];
+  yield* forEachPaced(steps, (step) => {
+    if (step.keys === undefined) return;
+    const { queued, listed } = step;
+    sent.push(step);
+    for (const key of step.keys) keys.push(key);
+    elements += elementsAmong(queued.command, queued.args);
+    bytes += argumentBytes(listed?.words ?? queued.args);
+    readsOnly &&= !writes(queued) && listed?.readsOnly !== false;
+  });
+  // Scripts that declare no keys may still find some with KEYS.
+  if (keys.length === 0 && client.node.service.features.stagedBatches && spansPartitions(client)) keys.push(ANY_KEY);
+  const isStaged = needsStaging(client, { items: Math.max(keys.length, sent.length), elements, bytes });
+  return { sent, watched, keys: routingKeys(isStaged ? yield* distinctKeys(keys) : keys), bytes, readsOnly, isStaged };
+}
+
+function distinctKeys(keys: readonly Uint8Array[]): Paced<readonly Uint8Array[]> {
+  const seen = new LargeMap<true>();
+  return filterPaced(keys, (key) => {
+    const { size } = seen;
+    // One key above the limit suffices for the refusal.
+    if (size <= LIMITS.maxAtomicItems) seen.set(textOf(key), true);
+    return seen.size > size;
+  });
+}
+
+async function send(client: RedisClient, ask: Ask, unit: Unit): Promise<Outcome> {
+  const { sent, watched, keys, readsOnly, isStaged } = unit;
+  const { service } = client.node;
+  const prefix = isUntouchedTransaction(client, sent) ? [[Buffer.from(NO_TOUCH.name)]] : [];
+  const direct = isStaged || prefix.length > 0 ? undefined : await tryDirect(client, ask, unit);
+  if (direct !== undefined) return direct;
+  const pace = new Pace();
+  const commands = withGuard(client, sent, await pace.through(mapPaced(sent, wordsOf)));
+  const mayRetry =
+    !isStaged ||
+    (Math.max(sent.length, keys.length) <= LIMITS.maxTransactionRequests && unit.bytes <= LIMITS.maxTransactionBytes);
+  const retries = (): Retries => retriesFor(client, sent, watched.length > 0, service.areTogether(keys));
+  const list = {
+    watched,
+    commands: prefix.length === 0 ? commands : [...prefix, ...commands],
+    protocol: client.protocol,
+    readsOnly,
+    isStaged,
+    retries: mayRetry && prefix.length === 0 ? retries : undefined,
+  };
+  const replies = await executeAtomically(client, ask, keys, list);
+  if (typeof replies === 'string') return replies;
+  if ('refused' in replies) return { refusal: { type: 'written', bytes: replies.refused }, isForSize: true };
+  return pace.through(
+    mapPaced(replies.slice(prefix.length, prefix.length + sent.length), (bytes): Reply => ({ type: 'written', bytes })),
+  );
+}
+
+type CommandWords = readonly (readonly Uint8Array[])[];
+
+/**
+ * A primary takes a program of one blocking command for that of a woken client, which may pop reserved elements (I56 c).
+ * A second command, whose reply is dropped, makes such a transaction wait like any other.
+ */
+function withGuard({ node }: RedisClient, sent: readonly Step[], commands: CommandWords): CommandWords {
+  const [only] = sent;
+  const key = sent.length === 1 && only !== undefined && isBlockingPop(only.queued) ? only.keys?.[0] : undefined;
+  return key === undefined || !node.service.features.reservations
+    ? commands
+    : [...commands, [Buffer.from('exists'), key]];
+}
+
+const ENCODED_NAMES = new Map<string, readonly Uint8Array[]>();
+
+function wordsOf({ queued: { command, args }, listed }: Step): readonly Uint8Array[] {
+  if (listed !== undefined) return listed.words;
+  let name = ENCODED_NAMES.get(command.name);
+  if (name === undefined) ENCODED_NAMES.set(command.name, (name = [Buffer.alloc(command.name.length, command.name)]));
+  return name.concat(args);
+}
+
+/** Runs the unit as a transaction of the store. Returns undefined, without any effect, if it needs a program. */
+async function tryDirect({ node }: RedisClient, ask: Ask, { sent, watched, keys }: Unit): Promise<Outcome | undefined> {
+  const { stagedBatches, largeElements } = node.service.features;
+  const calls = sent.map((step) => step.queued);
+  if (!calls.every(isDirectCall) || watched.some(({ stamp }) => stamp !== undefined) || !node.service.areTogether(keys))
+    return undefined;
+  // Only a program checks the size of a large element, and can return one.
+  const mayBeLarge = stagedBatches || (largeElements && calls.some(({ command }) => isOnFields(command)));
+  if (mayBeLarge && calls.some(({ args }) => exceeds(args, LIMITS.maxTransactionBytes))) return undefined;
+  const outcome = await runDirectTransaction(ask, calls, watched, mayBeLarge || watched.length === 0);
+  return outcome === 'tooLarge' && mayBeLarge ? undefined : outcome;
+}
+
+/** Returns undefined if the commands include a script that some node of the cluster cannot run within a transaction. */
+async function stepsOf(
+  client: RedisClient,
+  all: readonly QueuedCommand[],
+  keyLists: ListedKeys | undefined,
+  isWatched: boolean,
+): Promise<readonly Step[] | undefined> {
+  const listsScripts = client.node.service.features.scriptsInTransactions;
+  const steps: Step[] = [];
+  const pace = new Pace();
+  let { database } = client;
+  let unsentLists = keyLists;
+  // Libraries are outside the atomic unit, so a change that a later FCALL needs cannot wait for a check of watched keys.
+  const runsLibrariesFirst = !isWatched && client.node.service.features.stagedBatches && spansPartitions(client);
+  const lastCall = runsLibrariesFirst ? all.findLastIndex(({ command }) => command.name.startsWith('fcall')) : -1;
+  for (const queued of all) {
+    const { command, args } = queued;
+    if (steps.length % ITEMS_PER_PIECE === ITEMS_PER_PIECE - 1) await pace.pause();
+    if (command.name === 'select') database = databaseBehind(client.node, database, args);
+    if (isEval(queued) && !listsScripts) return undefined;
+    // A later EVALSHA needs the script now. Loading it again for the reply has no further effect.
+    if (loadsScript(queued)) await client.run(queued);
+    if (command.name === 'function' && steps.length < lastCall) {
+      const reply = EARLY_REPLIES.get(queued) ?? (await client.run(queued));
+      EARLY_REPLIES.set(queued, reply);
+      steps.push({ queued, reply });
+      continue;
+    }
+    try {
+      let listed = listsScripts && command.buildsKeys?.(args) === true ? listedKeyBuilder(client, queued) : undefined;
+      if (isEval(queued)) {
+        listed = await listedEval(client, queued, database, unsentLists);
+        unsentLists = undefined;
+      }
+      if (listed !== undefined) steps.push({ queued, keys: listed.keys, listed });
+      else
+        steps.push(
+          usesKeys(queued) ? { queued, keys: command.keysOf?.(args) ?? keysAmong(command, args) } : { queued },
+        );
+    } catch (error) {
+      if (!(error instanceof CommandError)) throw error;
+      steps.push({ queued, reply: failureReply(error, false) });
+    }
+  }
+  return steps;
+}
+
+/** Merges the replies of the commands that were sent with those of the others, which run now. */
+async function repliesOf(
+  client: RedisClient,
+  steps: readonly Step[],
+  ofSent: readonly Reply[],
+): Promise<readonly Reply[]> {
+  const replies: Reply[] = [];
+  const pace = new Pace();
+  let next = 0;
+  for (const { queued, keys, listed, reply: known } of steps) {
+    if (replies.length % ITEMS_PER_PIECE === ITEMS_PER_PIECE - 1) await pace.pause();
+    const reply = keys === undefined ? (known ?? (await client.run(queued))) : (ofSent[next++] ?? null);
+    replies.push(listed !== undefined && isWritten(reply) ? await publishAndReply(client, reply.bytes) : reply);
+  }
+  return replies;
+}

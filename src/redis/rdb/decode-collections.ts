@@ -1,0 +1,185 @@
+/**
+ * Decodes a collection of a dump or an RDB file (dump-format.ts) into the store's fields, in bounded memory. Fields are
+ * yielded as soon as they are final, and the root of a list, sorted set or stream comes last.
+ */
+import { ByteSlab, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
+import { groupsOf } from '../../base/groups.js';
+import { finished, ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
+import type { Collection } from '../../core/store/collection.js';
+import type { Field } from '../../core/store/collections/fields.js';
+import { FieldQueue, type PacedFields } from '../../core/types/fields.js';
+import { List } from '../../core/types/list.js';
+import { scoreBytes, SortedSet } from '../../core/types/sorted-set.js';
+import { ExternalSort } from '../scratch/external-sort.js';
+import type { ScratchSpace } from '../scratch/scratch.js';
+import { isExpiringHash, readExpiringHash } from './dump-expiring-hashes.js';
+import { type DecodeOptions, readStream, STREAM_TYPES } from './dump-streams.js';
+import { badFormat, DumpError, type DumpReader, inList, scoreIn } from './dump-strings.js';
+import { itemsOfIntset, itemsOfListpack, itemsOfZiplist, itemsOfZipmap } from './packed-lists.js';
+import { TYPE } from './rdb-types.js';
+
+const BYTES_PER_PIECE = 256 * 1024;
+const SLAB = new ByteSlab();
+
+/** Reads the strings of a value: elements, or names or members that are each followed by their value or score. */
+type Items = (body: DumpReader) => Iterable<Uint8Array>;
+type Members = Iterable<readonly [member: Uint8Array, score: number]>;
+
+const strings = (each: number): Items =>
+  function* (body) {
+    for (let left = each * body.length(); left > 0; left--) yield body.string();
+  };
+const packed =
+  (itemsOf: typeof itemsOfListpack): Items =>
+  (body) =>
+    inList(body.string(), itemsOf);
+
+function* ziplists(body: DumpReader): Iterable<Uint8Array> {
+  for (let left = body.length(); left > 0; left--) yield* inList(body.string(), itemsOfZiplist);
+}
+
+/** Each part is marked as either one large element or a packed list of elements. */
+function* listpacks(body: DumpReader): Iterable<Uint8Array> {
+  for (let left = body.length(); left > 0; left--) {
+    if (body.length() === 1) yield body.string();
+    else yield* inList(body.string(), itemsOfListpack);
+  }
+}
+
+const ENCODINGS = new Map<number, readonly [Collection, Items]>([
+  [TYPE.hash, ['hash', strings(2)]],
+  [TYPE['hash as listpack'], ['hash', packed(itemsOfListpack)]],
+  [TYPE['hash as ziplist'], ['hash', packed(itemsOfZiplist)]],
+  [TYPE['hash as zipmap'], ['hash', packed(itemsOfZipmap)]],
+  [TYPE.set, ['set', strings(1)]],
+  [TYPE['set as intset'], ['set', packed(itemsOfIntset)]],
+  [TYPE['set as listpack'], ['set', packed(itemsOfListpack)]],
+  [TYPE['zset as ziplist'], ['zset', packed(itemsOfZiplist)]],
+  [TYPE['zset as listpack'], ['zset', packed(itemsOfListpack)]],
+  [TYPE.list, ['list', strings(1)]],
+  [TYPE['list as ziplist'], ['list', packed(itemsOfZiplist)]],
+  [TYPE['list of ziplists'], ['list', ziplists]],
+  [TYPE['list of listpacks'], ['list', listpacks]],
+]);
+const STREAMS: ReadonlySet<number> = new Set(Object.values(STREAM_TYPES));
+
+/** @throws DumpError if the type is not that of a collection. */
+export function collectionOfType(type: number): Collection {
+  if (isExpiringHash(type)) return 'hash';
+  if (type === TYPE.zset || type === TYPE['zset with doubles']) return 'zset';
+  const of = STREAMS.has(type) ? 'stream' : ENCODINGS.get(type)?.[0];
+  if (of !== undefined) return of;
+  throw new DumpError('ERR only strings, hashes, sets, sorted sets, lists and streams can be restored');
+}
+
+/**
+ * Decodes a collection that fills `body`.
+ * @throws DumpError if it is invalid, possibly after some fields.
+ */
+export function decodeFields(type: number, body: DumpReader, options: DecodeOptions): PacedFields {
+  const of = collectionOfType(type);
+  if (of === 'stream') return readStream(body, type, options);
+  if (of === 'zset') return sortedSetFields(membersOf(type, body), options.scratch);
+  if (isExpiringHash(type)) return readExpiringHash(body, type);
+  const items = itemsOf(type, body);
+  return of === 'list' ? listFields(items) : of === 'set' ? setFields(items) : hashFields(items);
+}
+
+/** Throws what `decodeFields` would for a list or sorted set, without building its tree. */
+export function validateElements(type: number, body: DumpReader, scratch: ScratchSpace): void {
+  if (collectionOfType(type) === 'zset') finished(requireDistinct(membersOf(type, body), scratch));
+  else for (const _ of itemsOf(type, body));
+}
+
+function* itemsOf(type: number, body: DumpReader): Iterable<Uint8Array> {
+  let isEmpty = true;
+  for (const item of ENCODINGS.get(type)?.[1](body) ?? []) {
+    isEmpty = false;
+    yield item;
+  }
+  if (isEmpty) throw badFormat();
+  body.mustEnd();
+}
+
+function* setFields(members: Iterable<Uint8Array>): Generator<Field, void> {
+  for (const name of members) yield { name, value: EMPTY_BYTES };
+}
+
+function* hashFields(items: Iterable<Uint8Array>): Generator<Field, void> {
+  let name: Uint8Array | undefined;
+  for (const item of items) {
+    if (name !== undefined) yield { name, value: item };
+    name = name === undefined ? item : undefined;
+  }
+  if (name !== undefined) throw badFormat();
+}
+
+function piecesOf<Item extends Uint8Array | string>(items: Iterable<Item>): Iterable<readonly Item[]> {
+  return groupsOf(items, ITEMS_PER_PIECE, BYTES_PER_PIECE, ({ length }) => length);
+}
+
+function* listFields(elements: Iterable<Uint8Array>): PacedFields {
+  const fields = new FieldQueue();
+  const list = new List(fields);
+  for (const piece of piecesOf(elements)) {
+    if (list.length > 0) yield;
+    list.appendAll(piece);
+    yield* fields.takeReady();
+  }
+  list.save();
+  yield* fields.takeAll();
+}
+
+function* membersOf(type: number, body: DumpReader): Members {
+  if (ENCODINGS.has(type)) {
+    for (const { name, value } of hashFields(itemsOf(type, body))) yield [name, scoreIn(value)];
+    return;
+  }
+  const count = body.length();
+  if (count === 0) throw badFormat();
+  for (let left = count; left > 0; left--)
+    yield [body.string(), type === TYPE.zset ? body.scoreInText() : body.double()];
+  body.mustEnd();
+}
+
+/**
+ * Rejects duplicate members, which would leave unreachable elements in the B-tree.
+ * @param elements Receives each member behind its encoded score.
+ */
+function* requireDistinct(members: Members, scratch: ScratchSpace, elements?: ExternalSort): Paced<void> {
+  const names = new ExternalSort(scratch);
+  try {
+    for (const [member, score] of members) {
+      const name = toLatin1(member);
+      if (names.add(name)) yield* names.pause();
+      if (elements?.add(toLatin1(scoreBytes(score)) + name) === true) yield* elements.pause();
+    }
+    let previous: string | undefined;
+    let count = 0;
+    for (const name of yield* names.sorted()) {
+      if (name === previous) throw badFormat();
+      previous = name;
+      if (++count % ITEMS_PER_PIECE === 0) yield;
+    }
+  } finally {
+    names.close();
+  }
+}
+
+function* sortedSetFields(members: Members, scratch: ScratchSpace): PacedFields {
+  const elements = new ExternalSort(scratch);
+  try {
+    yield* requireDistinct(members, scratch, elements);
+    const fields = new FieldQueue();
+    const set = new SortedSet(fields);
+    for (const piece of piecesOf(yield* elements.sorted())) {
+      if (set.count > 0) yield;
+      set.appendAll(piece.map((element) => SLAB.fromLatin1(element)));
+      yield* fields.takeReady();
+    }
+    set.save();
+    yield* fields.takeAll();
+  } finally {
+    elements.close();
+  }
+}

@@ -1,0 +1,139 @@
+/**
+ * Encodes and decodes the payload of DUMP and RESTORE in Redis's RDB format, so that tools that copy keys between
+ * servers work.
+ *
+ *   dump   := type(1 byte) value version(2 bytes) checksum(8 bytes)                                              (little-endian)
+ *   value  := string | count(length) element* | list(string)          depending on the type. An element is a string; two for a hash; string and score for a sorted set
+ */
+import { LIMITS } from '../../base/limits.js';
+import { finished, ITEMS_PER_PIECE, type Paced } from '../../base/paced.js';
+import type { Collection } from '../../core/store/collection.js';
+import { eachFieldIn, type Field } from '../../core/store/collections/fields.js';
+import { IN_MEMORY } from '../scratch/scratch.js';
+import { Crc64 } from './crc64.js';
+import { collectionOfType, decodeFields } from './decode-collections.js';
+import {
+  CANDIDATE_HASH_VERSION,
+  EXPIRING_HASH_TYPES,
+  EXPIRING_HASH_VERSION,
+  typeOfRedis,
+} from './dump-expiring-hashes.js';
+import { streamVersionOf } from './dump-streams.js';
+import { DumpError, DumpReader, lengthBytes } from './dump-strings.js';
+import { TYPE } from './rdb-types.js';
+import { RdbWriter } from './rdb-writer.js';
+import { ENCODINGS, writeValue } from './write-values.js';
+
+export { DumpError };
+
+/**
+ * The format version of Redis 2.6, which introduced DUMP. Strings have not changed since, and a server rejects versions
+ * newer than its own.
+ */
+const VERSION = 6;
+const FOOTER_BYTES = 10;
+
+/** A decoded value. `fields` are in the store's form, and `changes` describes what that form cannot keep. */
+export type DumpedValue =
+  | { readonly of: undefined; readonly value: Uint8Array }
+  | { readonly of: Collection; readonly fields: readonly Field[]; readonly changes?: readonly string[] };
+
+const badChecksum = (): DumpError => new DumpError('ERR DUMP payload version or checksum are wrong');
+
+export function encodeDump(value: Uint8Array): Buffer {
+  return finished(dumpInPieces(undefined, value));
+}
+
+/** @param fields The fields in the encoding of fields.ts. */
+export function encodeCollectionDump(of: Collection, fields: Uint8Array): Buffer {
+  return finished(dumpInPieces(of, fields));
+}
+
+/** The size of a piece: a few milliseconds of work, even before the code is JIT-compiled. */
+const CHECKED_BYTES_PER_PIECE = 128 * 1024;
+
+/** Incrementally builds the dump of a string, or of a collection in the encoding of fields.ts. */
+export function* dumpInPieces(of: Collection | undefined, value: Uint8Array): Generator<undefined, Buffer, undefined> {
+  const out = new RdbWriter(value.length + 2 * FOOTER_BYTES);
+  yield* writeValue(out, of === undefined ? value : { of, fields: () => eachFieldIn(value) }, ENCODINGS.dump);
+  const { buffer, length } = out.skip(FOOTER_BYTES).finishView();
+  const dump = Buffer.from(buffer, 0, length);
+  const end = dump.length - FOOTER_BYTES;
+  const version = dump[0] === EXPIRING_HASH_TYPES.valkey ? EXPIRING_HASH_VERSION : VERSION;
+  dump.writeUInt16LE(of === 'stream' ? streamVersionOf(dump[0]) : version, end);
+  const checksum = new Crc64();
+  yield* addInPieces(checksum, dump.subarray(0, end + 2));
+  dump.writeBigUInt64LE(checksum.value, end + 2);
+  return dump;
+}
+
+function* addInPieces(checksum: Crc64, bytes: Uint8Array): Generator<undefined, void, undefined> {
+  for (let at = 0; at < bytes.length; at += CHECKED_BYTES_PER_PIECE) {
+    if (at > 0) yield;
+    checksum.add(bytes.subarray(at, at + CHECKED_BYTES_PER_PIECE));
+  }
+}
+
+/** Builds the dump of a string as a list of parts, which includes the value's parts without copying them. */
+export function* dumpOfParts(parts: readonly Uint8Array[]): Generator<undefined, readonly Uint8Array[], undefined> {
+  const bytes = parts.reduce((sum, { length }) => sum + length, 0);
+  const footer = Buffer.alloc(FOOTER_BYTES);
+  footer.writeUInt16LE(VERSION);
+  const head = Buffer.concat([Uint8Array.of(TYPE.string), lengthBytes(bytes)]);
+  const checksum = new Crc64();
+  for (const part of [head, ...parts, footer.subarray(0, 2)]) {
+    yield* addInPieces(checksum, part);
+    if (part.length >= CHECKED_BYTES_PER_PIECE) yield;
+  }
+  footer.writeBigUInt64LE(checksum.value, 2);
+  return [head, ...parts, footer];
+}
+
+/**
+ * @param maxBytes The limit on the decompressed size.
+ * @throws DumpError if the payload is invalid.
+ */
+export function decodeDump(dump: Buffer, maxBytes?: number): DumpedValue {
+  return finished(decodeInPieces(dump, maxBytes));
+}
+
+/**
+ * Decodes a dump incrementally.
+ * @throws DumpError if the payload is invalid.
+ */
+export function* decodeInPieces(
+  dump: Buffer,
+  maxBytes: number = LIMITS.maxValueBytes,
+  indexesGroups = false,
+): Generator<undefined, DumpedValue, undefined> {
+  const { type, body: bytes } = yield* openDump(dump);
+  const body = new DumpReader(bytes, maxBytes);
+  if (type === TYPE.string) {
+    const value = yield* body.stringPaced();
+    body.mustEnd();
+    return { of: undefined, value };
+  }
+  const fields: Field[] = [];
+  const changes: string[] = [];
+  const onChange = (change: string): void => void changes.push(change);
+  for (const field of decodeFields(type, body, { indexesGroups, scratch: IN_MEMORY, onChange }))
+    if (field === undefined || fields.push(field) % ITEMS_PER_PIECE === 0) yield;
+  return { of: collectionOfType(type), fields, ...(changes.length > 0 && { changes }) };
+}
+
+/**
+ * Verifies the checksum of a dump, and returns its encoded value.
+ * @throws DumpError if it does not match.
+ */
+export function* openDump(dump: Buffer): Paced<{ readonly type: number; readonly body: Buffer }> {
+  const end = dump.length - FOOTER_BYTES;
+  if (end < 2) throw badChecksum();
+  const checksum = new Crc64();
+  yield* addInPieces(checksum, dump.subarray(0, end + 2));
+  if (dump.readBigUInt64LE(end + 2) !== checksum.value) throw badChecksum();
+  const type = dump.readUInt8(0);
+  return {
+    type: dump.readUInt16LE(end) === CANDIDATE_HASH_VERSION ? typeOfRedis(type) : type,
+    body: dump.subarray(1, end),
+  };
+}

@@ -1,0 +1,108 @@
+/** Represents a value of an RDB file that is decoded only while it is used, so that it may exceed the memory. */
+import { bytesEqual } from '../../base/bytes.js';
+import type { Collection } from '../../core/store/collection.js';
+import { MAX_48_BITS } from '../../core/store/segments/record.js';
+import type { PacedFields } from '../../core/types/fields.js';
+import type { Scratch } from '../scratch/scratch.js';
+import { collectionOfType, decodeFields, validateElements } from './decode-collections.js';
+import type { DecodeOptions } from './dump-streams.js';
+import { badFormat, DumpReader } from './dump-strings.js';
+import { TYPE } from './rdb-types.js';
+
+export interface EncodedValueDeps extends Omit<DecodeOptions, 'onChange'> {
+  readonly type: number;
+  readonly body: Buffer | Scratch;
+  /** An upper bound of the strings in `body`, after decompression. It may ignore those of a few bytes. */
+  readonly longestStringBytes: number;
+  /** The field TTLs that precede a hash in a backup (write-rdb.ts), in the order of its fields. */
+  readonly fieldExpiry?: Scratch | undefined;
+  /** Converts an error of the decoder into one that names the file's key. */
+  readonly explain: (error: unknown) => unknown;
+}
+
+export class EncodedValue {
+  /** Undefined for a string. */
+  readonly of: Collection | undefined;
+  /** What the store's form cannot keep. It is complete once the value has been decoded. */
+  readonly changes = new Set<string>();
+  private readonly deps: EncodedValueDeps;
+  private readonly options: DecodeOptions;
+
+  constructor(deps: EncodedValueDeps) {
+    this.deps = deps;
+    this.of = deps.type === TYPE.string ? undefined : collectionOfType(deps.type);
+    if (deps.fieldExpiry !== undefined && this.of !== 'hash') throw badFormat();
+    const { indexesGroups, scratch } = deps;
+    this.options = { indexesGroups, scratch, onChange: (change) => this.changes.add(change) };
+  }
+
+  get encodedBytes(): number {
+    return this.deps.body.length;
+  }
+
+  get longestStringBytes(): number {
+    return this.deps.longestStringBytes;
+  }
+
+  /** Whether the value can still be decoded after its reader has moved on. */
+  get isInMemory(): boolean {
+    return Buffer.isBuffer(this.deps.body) && this.deps.fieldExpiry === undefined;
+  }
+
+  /** The length of a string. */
+  get length(): number {
+    try {
+      return this.open().stringInParts().length;
+    } catch (error) {
+      throw this.deps.explain(error);
+    }
+  }
+
+  /** Yields the bytes of a string. */
+  *parts(): Generator<Uint8Array, void> {
+    try {
+      yield* this.open().stringInParts().parts;
+    } catch (error) {
+      throw this.deps.explain(error);
+    }
+  }
+
+  /** Yields the fields of a collection. */
+  *fields(): PacedFields {
+    const { type, fieldExpiry, explain } = this.deps;
+    try {
+      const fields = decodeFields(type, this.open(), this.options);
+      yield* fieldExpiry === undefined ? fields : withExpiry(fields, new DumpReader(fieldExpiry, Infinity));
+    } catch (error) {
+      throw explain(error);
+    }
+  }
+
+  /** Throws what decoding would. */
+  validate(): void {
+    const { type, scratch, explain } = this.deps;
+    try {
+      if (this.of === 'list' || this.of === 'zset') validateElements(type, this.open(), scratch);
+      else for (const _ of this.of === undefined ? this.parts() : this.fields());
+    } catch (error) {
+      throw explain(error);
+    }
+  }
+
+  private open(): DumpReader {
+    return new DumpReader(this.deps.body, Infinity);
+  }
+}
+
+function* withExpiry(fields: PacedFields, times: DumpReader): PacedFields {
+  const nextName = (): Uint8Array | undefined => (times.isAtEnd ? undefined : times.string());
+  let name = nextName();
+  for (const field of fields) {
+    if (field === undefined || name === undefined || !bytesEqual(name, field.name)) yield field;
+    else {
+      yield { ...field, expiresAtMs: Math.min(Math.max(1, Number(times.take(8).readBigInt64LE())), MAX_48_BITS) };
+      name = nextName();
+    }
+  }
+  if (name !== undefined) throw badFormat();
+}

@@ -1,0 +1,150 @@
+/**
+ * Writes a capture as an RDB file.
+ *
+ *   file := magic aux* library* ([select database] field-expiry* [expiry time] type name value)* end checksum(8 bytes)
+ *
+ * Redis 7.0 has no field TTLs, so its format has them in AUX fields before their key, which other servers ignore:
+ *
+ *   field-expiry := aux "dcache-field-expiry" string of (name(string) time(8 bytes))*
+ */
+import { fromLatin1 } from '../../base/bytes.js';
+import { LeftOut } from '../../base/left-out.js';
+import type { Paced } from '../../base/paced.js';
+import { keyIn, shownName } from '../../core/store/databases.js';
+import { Pace } from '../exec/pacing.js';
+import { Crc64 } from './crc64.js';
+import { LIBRARY_OPCODE } from './dump-functions.js';
+import type { BackLengths } from './packed-lists.js';
+import { FIELD_EXPIRY_AUX, OPCODE } from './rdb-types.js';
+import { RdbWriter } from './rdb-writer.js';
+import { needsActiveTimes } from './write-streams.js';
+import { type CollectionSource, type Encoding, ENCODINGS, type ValueSource, writeValue } from './write-values.js';
+
+export const RDB_FORMATS = ['redis7', 'redis7.4', 'redis8.8', 'valkey9', 'valkey9.1'] as const;
+export type RdbFormat = (typeof RDB_FORMATS)[number];
+
+/** The methods of a key may be called until the next key is read. */
+export interface CapturedKey {
+  readonly database: number;
+  readonly name: Uint8Array;
+  readonly expiresAtMs: number | null;
+  readonly value: ValueSource;
+  /** Yields the type byte and the value, without a DUMP footer. The caller owns the parts. */
+  encode(format: RdbFormat, form?: BackLengths): Iterable<Uint8Array>;
+  expiringFields(): Iterable<readonly [name: Uint8Array, atMs: number]>;
+}
+
+export interface Capture {
+  /** Whether the whole cluster was captured at one moment, or each partition at its own. */
+  readonly moment: 'cluster' | 'partition';
+  /** An upper bound: it includes hashes whose fields have all expired, and unfinished or incomplete values. */
+  readonly keyCount: number;
+  /** The sources of the function libraries, in Latin-1. */
+  readonly libraries: readonly string[];
+  /** @param leftOut Receives the keys that are skipped. */
+  keys(leftOut?: LeftOut): AsyncIterable<CapturedKey>;
+  close(): Promise<void>;
+}
+
+export interface RdbSource extends Capture {
+  /** The time of the last cut, in ms since 1970. */
+  readonly atMs: number;
+  /** Works like `keys`, without a promise for each key. Undefined marks a pause. */
+  batches(leftOut: LeftOut): AsyncIterable<Iterable<CapturedKey | undefined>>;
+}
+
+const MAGIC: Readonly<Record<RdbFormat, string>> = {
+  redis7: 'REDIS0010',
+  'redis7.4': 'REDIS0012',
+  'redis8.8': 'REDIS0012',
+  valkey9: 'VALKEY080',
+  'valkey9.1': 'VALKEY080',
+};
+const CHUNK_BYTES = 128 * 1024;
+
+/** Yields the file in time slices. Each chunk is borrowed until the next is requested. */
+export async function* writeRdb(
+  capture: RdbSource,
+  format: RdbFormat,
+  leftOut = new LeftOut(),
+  onKey: () => unknown = () => undefined,
+): AsyncGenerator<Uint8Array> {
+  const out = new RdbWriter().raw(fromLatin1(MAGIC[format]));
+  writeAux(out, 'ctime', fromLatin1(String(Math.floor(capture.atMs / 1000))));
+  writeAux(out, 'dcache-moment', fromLatin1(capture.moment));
+  for (const code of capture.libraries) out.uint8(LIBRARY_OPCODE).string(fromLatin1(code));
+  const checksum = new Crc64();
+  const pace = new Pace();
+  for await (const batch of capture.batches(leftOut)) {
+    for (const _ of writeKeys(out, batch, format, leftOut, onKey)) {
+      if (out.length >= CHUNK_BYTES) {
+        checksum.add(out.written());
+        yield out.written();
+        out.clear();
+      }
+      await pace.pause();
+    }
+  }
+  checksum.add(out.uint8(OPCODE.end).written());
+  yield out.int64(checksum.value).written();
+}
+
+function* writeKeys(
+  out: RdbWriter,
+  keys: Iterable<CapturedKey | undefined>,
+  format: RdbFormat,
+  leftOut: LeftOut,
+  onKey: () => unknown,
+): Paced<void> {
+  let selected: number | undefined;
+  let unportableItems = 0;
+  const encoding: Encoding = { ...ENCODINGS[format], onUnportable: () => void unportableItems++ };
+  for (const key of keys) {
+    if (key === undefined) {
+      yield;
+      continue;
+    }
+    const { database, name, expiresAtMs, value } = key;
+    if (database !== selected) out.uint8(OPCODE.selectDatabase).count((selected = database));
+    const isSmall = value instanceof Uint8Array;
+    if (!isSmall && format === 'redis7') {
+      if (value.of === 'hash' && value.count === undefined && (yield* writeFieldExpiry(out, value)))
+        leftOut.addTolerated('field-expiry', shown(key), 'only dcache restores its field TTLs (see --rdb-format)');
+      if (value.of === 'stream' && value.byName !== undefined && (yield* needsActiveTimes(value.byName)))
+        leftOut.add(
+          'metadata',
+          shown(key),
+          "its consumers' `inactive` time is saved as their `idle` time (see --rdb-format)",
+        );
+    }
+    if (expiresAtMs !== null) out.uint8(OPCODE.expiryMs).time(expiresAtMs);
+    yield* writeValue(out, value, encoding, name);
+    if (unportableItems > 0 && encoding.hasShortBackLengths !== true)
+      leftOut.addTolerated('type', shown(key), 'it is saved, but crashes Redis 8.8 and Valkey 9.1 (see --rdb-format)');
+    unportableItems = 0;
+    onKey();
+    if (out.isPauseDue(name.length + (isSmall ? value.length : 0))) yield;
+  }
+}
+
+const shown = ({ database, name }: CapturedKey): Uint8Array => shownName(keyIn(database, name));
+
+/** Returns whether any field has a TTL. */
+function* writeFieldExpiry(out: RdbWriter, hash: CollectionSource): Paced<boolean> {
+  const times = new RdbWriter();
+  let hasAny = false;
+  for (const { name, value, expiresAtMs } of hash.fields()) {
+    if (expiresAtMs !== undefined) {
+      if (times.length >= CHUNK_BYTES) writeAux(out, FIELD_EXPIRY_AUX, times.finishView());
+      times.string(name).time(expiresAtMs);
+      hasAny = true;
+    }
+    if (out.isPauseDue(name.length + value.length)) yield;
+  }
+  if (hasAny) writeAux(out, FIELD_EXPIRY_AUX, times.written());
+  return hasAny;
+}
+
+function writeAux(out: RdbWriter, name: string, value: Uint8Array): void {
+  out.uint8(OPCODE.aux).string(fromLatin1(name)).string(value);
+}

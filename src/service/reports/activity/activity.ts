@@ -1,0 +1,238 @@
+/** Records a node's client requests for monitoring: their number, their latency and their keys. */
+import { bytesEqual, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../../base/bytes.js';
+import { type ErrorCode, ERRORS, type GrpcStatusName } from '../../../base/errors.js';
+import type { Metrics } from '../../../base/metrics.js';
+import { isWrite, type KvReply, type KvRequest } from '../../../core/store/requests.js';
+import { isProbe } from '../../../core/store/watch/reservations.js';
+import { SlowRequests } from './slow-requests.js';
+
+/** The totals of the requests that clients sent to this node, whichever node executed them. */
+export interface RequestTotals {
+  readonly reads: number;
+  readonly writes: number;
+  /** The hits and misses of gets. */
+  readonly hits: number;
+  readonly misses: number;
+  /** The number of failures that were not the client's fault. */
+  readonly failures: number;
+  readonly latencies: readonly number[];
+}
+
+/** The statuses of invalid, forbidden or cancelled requests, which are not failures of the cluster. */
+const FAULTS_OF_CLIENTS: ReadonlySet<GrpcStatusName> = new Set([
+  ...(['INVALID_ARGUMENT', 'NOT_FOUND', 'FAILED_PRECONDITION', 'ALREADY_EXISTS'] as const),
+  ...(['UNAUTHENTICATED', 'PERMISSION_DENIED', 'CANCELLED'] as const),
+]);
+
+export class Activity {
+  readonly busyKeys: HotKeys;
+  /** The first keys of the transactions that span hash slots. */
+  readonly spanningKeys: HotKeys;
+  readonly slowRequests = new SlowRequests();
+  private readonly wallMs: () => number;
+  private readonly hitCounter;
+  private readonly missCounter;
+  /** The hits and misses since the node started. */
+  allHits = 0;
+  allMisses = 0;
+  /** The totals since the node started. */
+  readonly totals = { writes: 0, expiredKeys: 0, evictedKeys: 0, peakBytes: 0 };
+  readonly metrics: Metrics;
+  private reads = 0;
+  private writes = 0;
+  private hits = 0;
+  private misses = 0;
+  private failures = 0;
+  private latencies = new Array<number>(LATENCY_BUCKETS).fill(0);
+
+  constructor(metrics: Metrics, wallMs: () => number, random: () => number) {
+    this.busyKeys = new HotKeys(random);
+    this.spanningKeys = new HotKeys(random);
+    this.wallMs = wallMs;
+    this.metrics = metrics;
+    this.hitCounter = metrics.counter('gets', { result: 'hit' });
+    this.missCounter = metrics.counter('gets', { result: 'miss' });
+  }
+
+  /** @param from The client's address, or null to keep the request out of the slow log. */
+  onReply(request: KvRequest, reply: KvReply, ms: number, from: string | null): void {
+    if (reply.type === 'pinned') this.onGets(1, 0);
+    else if (reply.type === 'get' && !isProbe(request))
+      this.onGets(Number(reply.value !== null), Number(reply.value === null));
+    this.onAnswered(request, ms, 'OK', from);
+  }
+
+  onGets(hits: number, misses: number): void {
+    this.hits += hits;
+    this.allHits += hits;
+    this.hitCounter.add(hits);
+    this.misses += misses;
+    this.allMisses += misses;
+    this.missCounter.add(misses);
+  }
+
+  onFailure(request: KvRequest, code: ErrorCode, ms: number, from: string | null): void {
+    if (!FAULTS_OF_CLIENTS.has(ERRORS[code].grpcStatus)) this.failures++;
+    this.onAnswered(request, ms, code, from);
+  }
+
+  /** Returns the totals since the previous call, and resets them. */
+  takeTotals(): RequestTotals {
+    const { reads, writes, hits, misses, failures, latencies } = this;
+    this.reads = this.writes = this.hits = this.misses = this.failures = 0;
+    this.latencies = new Array<number>(LATENCY_BUCKETS).fill(0);
+    return { reads, writes, hits, misses, failures, latencies };
+  }
+
+  private onAnswered(request: KvRequest, ms: number, code: string, from: string | null): void {
+    if (isWrite(request) && !(request.type === 'transaction' && request.script?.readsOnly === true)) {
+      this.writes++;
+      this.totals.writes++;
+    } else this.reads++;
+    const bucket = bucketOf(ms);
+    this.latencies[bucket] = (this.latencies[bucket] ?? 0) + 1;
+    this.busyKeys.onRequest(request);
+    if (from === null || ms < this.slowRequests.thresholdMs) return;
+    this.slowRequests.add({ atMs: this.wallMs(), ms, type: request.type, key: keyOf(request), code, from });
+  }
+}
+
+/** Returns a request's first key, or an empty one if it has none. */
+function keyOf(request: KvRequest): Uint8Array {
+  switch (request.type) {
+    case 'scan':
+    case 'count':
+    case 'flush':
+      return EMPTY_BYTES;
+    case 'transaction':
+      return request.requests[0]?.key ?? request.unchanged[0]?.key ?? EMPTY_BYTES;
+    default:
+      return request.key;
+  }
+}
+
+/** The number of latency buckets. The last one holds everything above 12 seconds. */
+export const LATENCY_BUCKETS = 48;
+
+/**
+ * Returns the histogram bucket of a latency. Buckets grow exponentially from one microsecond, with two per doubling.
+ * The counts of several nodes can be summed.
+ */
+export function bucketOf(ms: number): number {
+  const microseconds = Math.max(1, Math.min(ms * 1000, 2 ** 30)) | 0;
+  const power = 31 - Math.clz32(microseconds);
+  const isUpperHalf = power > 0 && ((microseconds >>> (power - 1)) & 1) === 1;
+  return Math.min(LATENCY_BUCKETS - 1, 2 * power + (isUpperHalf ? 1 : 0));
+}
+
+/** Returns the lower bound of a bucket, in ms. */
+function startOf(bucket: number): number {
+  return (2 ** (bucket >> 1) * (bucket % 2 === 0 ? 1 : 1.5)) / 1000;
+}
+
+/** Returns the latency in ms within which this share of requests completed, or undefined if there were none. */
+export function percentile(counts: readonly number[], share: number): number | undefined {
+  const total = counts.reduce((sum, count) => sum + count, 0);
+  if (total === 0) return undefined;
+  let left = total * share;
+  for (const [bucket, count] of counts.entries()) {
+    if (count >= left) return startOf(bucket) + (startOf(bucket + 1) - startOf(bucket)) * (left / Math.max(1, count));
+    left -= count;
+  }
+  return startOf(LATENCY_BUCKETS);
+}
+
+export function addCounts(all: readonly (readonly number[])[]): readonly number[] {
+  const sum = new Array<number>(LATENCY_BUCKETS).fill(0);
+  for (const counts of all) for (const [bucket, count] of counts.entries()) sum[bucket] = (sum[bucket] ?? 0) + count;
+  return sum;
+}
+
+export interface HotKey {
+  readonly key: Uint8Array;
+  /** The approximate number of requests in the last complete window. */
+  readonly requests: number;
+}
+
+const MAX_COUNTERS = 256;
+/**
+ * Within a window, this many requests are all sampled. At twice as many, every second one is sampled on average, and so
+ * on.
+ */
+const ALL_UP_TO = 1_000;
+const MAX_GAP = 64;
+/** Longer keys are truncated to this length. */
+const LONGEST_KEY_BYTES = 1_024;
+
+/**
+ * Finds the keys that get the most requests. The sampling rate falls as requests increase, down to one in 64, and only
+ * frequent keys keep their counters: 256 counters find every key that gets more than one request in 256 (Misra and
+ * Gries).
+ */
+export class HotKeys {
+  private readonly random: () => number;
+  private counters = new Map<string, number>();
+  private requests = 0;
+  /** The current sampling interval: one in this many requests is sampled. */
+  private gap = 1;
+  /** The number of requests until the next sample. */
+  private left = 1;
+  private last: readonly HotKey[] = [];
+
+  /**
+   * @param random Returns a number in [0, 1). Sampling is random so that it cannot miss a client with a fixed request
+   *   pattern.
+   */
+  constructor(random: () => number) {
+    this.random = random;
+  }
+
+  onRequest(request: KvRequest): void {
+    this.requests++;
+    if (--this.left > 0) return;
+    const key = keyOf(request);
+    if (key.length > 0) this.count(key, this.gap);
+    this.gap = Math.min(MAX_GAP, Math.ceil((this.requests + 1) / ALL_UP_TO));
+    this.left = 1 + Math.floor(this.random() * (2 * this.gap - 1));
+  }
+
+  /** The hot keys of the last complete window, hottest first. */
+  get busiest(): readonly HotKey[] {
+    return this.last;
+  }
+
+  /** Returns the approximate number of requests for a key in the current and the last window. */
+  requestsFor(key: Uint8Array): number {
+    const name = key.subarray(0, LONGEST_KEY_BYTES);
+    return (
+      (this.counters.get(toLatin1(name)) ?? 0) + (this.last.find((hot) => bytesEqual(hot.key, name))?.requests ?? 0)
+    );
+  }
+
+  /**
+   * Ends the current window.
+   * @param max The number of keys to keep from it.
+   */
+  turn(max: number): void {
+    this.last = [...this.counters]
+      .sort(([, a], [, b]) => b - a)
+      .slice(0, max)
+      .map(([key, requests]) => ({ key: fromLatin1(key), requests }));
+    this.counters = new Map();
+    this.requests = 0;
+    this.gap = this.left = 1;
+  }
+
+  private count(key: Uint8Array, weight: number): void {
+    const name = toLatin1(key.length > LONGEST_KEY_BYTES ? key.subarray(0, LONGEST_KEY_BYTES) : key);
+    const known = this.counters.get(name);
+    if (known !== undefined || this.counters.size < MAX_COUNTERS) {
+      this.counters.set(name, (known ?? 0) + weight);
+      return;
+    }
+    for (const [other, count] of this.counters) {
+      if (count <= weight) this.counters.delete(other);
+      else this.counters.set(other, count - weight);
+    }
+  }
+}

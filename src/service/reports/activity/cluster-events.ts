@@ -1,0 +1,116 @@
+/**
+ * Records recent cluster events as one node saw them: failures, joins, departures, leader changes and moves of shard
+ * positions. Pure.
+ */
+import type { ClusterMap } from '../../../core/cluster/map/cluster-map.js';
+import type { ClusterView } from '../../../core/cluster/view.js';
+
+export interface ClusterEvent {
+  /** The time in ms since the Unix epoch. */
+  readonly atMs: number;
+  readonly text: string;
+}
+
+const MAX_EVENTS = 100;
+/** Shard positions move one at a time, so moves between the same nodes within this interval form one event. */
+const TOGETHER_MS = 60_000;
+
+/** The latest move of shard positions between two nodes. */
+interface Move {
+  readonly advice: string;
+  readonly atMs: number;
+  readonly places: number;
+}
+
+export class ClusterEvents {
+  private readonly events: ClusterEvent[] = [];
+  private view: ClusterView | undefined;
+  /** The term of the last known leader. */
+  private leaderTerm = Infinity;
+  private map: ClusterMap | undefined;
+  /**
+   * The nodes that were reported as gone. Only these are reported as back, because a starting node also sees nodes
+   * appear that were there all along.
+   */
+  private readonly gone = new Set<string>();
+  private moves: readonly Move[] = [];
+
+  /** The events, newest first. */
+  get all(): readonly ClusterEvent[] {
+    const moves = this.moves.map(({ advice, atMs, places }) => ({
+      atMs,
+      text: `${advice}${places === 1 ? '' : ` (${places} shard positions)`}`,
+    }));
+    return [...this.events, ...moves].sort((a, b) => b.atMs - a.atMs).slice(0, MAX_EVENTS);
+  }
+
+  onView(view: ClusterView, atMs: number): void {
+    const before = this.view;
+    // A node that sees too few others may itself be partitioned, so the nodes that it misses prove nothing.
+    if (view.members.length === 0 || view.up < view.needed) return;
+    this.view = view;
+    for (const text of changesOf(before ?? view, view)) this.add({ atMs, text });
+    this.onLeader(view, atMs);
+    if (before === undefined) return;
+    for (const { nodeId } of view.members) {
+      const isGone = view.missing.includes(nodeId);
+      if (isGone && !before.missing.includes(nodeId) && !this.gone.has(nodeId)) {
+        this.gone.add(nodeId);
+        this.add({ atMs, text: `${nodeId} is down` });
+      } else if (!isGone && this.gone.delete(nodeId)) this.add({ atMs, text: `${nodeId} is back` });
+    }
+  }
+
+  onMap(map: ClusterMap, atMs: number): void {
+    const before = this.map;
+    this.map = map;
+    for (const { id, holders } of map.groups) {
+      const held = before?.groups[id]?.holders ?? holders;
+      for (const [position, holder] of holders.entries()) {
+        if (held[position] !== holder) this.addMove(`${holder} took over shards of ${held[position]}`, atMs);
+      }
+    }
+  }
+
+  /** A node that starts, or loses touch with the leader for a moment, learns of a leader without an election. */
+  private onLeader({ members, leader, term }: ClusterView, atMs: number): void {
+    const nodeId = members.find(({ raftId }) => raftId === leader)?.nodeId;
+    if (nodeId === undefined) return;
+    if (term > this.leaderTerm) this.add({ atMs, text: `${nodeId} was elected leader` });
+    this.leaderTerm = term;
+  }
+
+  private addMove(advice: string, atMs: number): void {
+    const last = this.moves.find((move) => move.advice === advice && atMs - move.atMs < TOGETHER_MS);
+    const others = this.moves.filter((move) => move !== last);
+    this.moves = [...others, { advice, atMs, places: 1 + (last?.places ?? 0) }].slice(-MAX_EVENTS);
+  }
+
+  private add(event: ClusterEvent): void {
+    this.events.push(event);
+    if (this.events.length > MAX_EVENTS) this.events.shift();
+  }
+}
+
+function changesOf(before: ClusterView, now: ClusterView): readonly string[] {
+  const [known, names] = [before, now].map(({ members }) => members.map(({ nodeId }): string => nodeId));
+  const wasThere = (nodeId: string): boolean => known?.includes(nodeId) === true;
+  const isThere = (nodeId: string): boolean => names?.includes(nodeId) === true;
+  return [
+    ...(names ?? []).filter((nodeId) => !wasThere(nodeId)).map((nodeId) => `${nodeId} has joined`),
+    ...(known ?? []).filter((nodeId) => !isThere(nodeId)).map((nodeId) => `${nodeId} was removed`),
+  ];
+}
+
+/** Reports of the same event from several nodes fall within this interval. */
+const SAME_MS = 15_000;
+
+/** Merges the events of several nodes, keeping the first observation of each. Returns them newest first. */
+export function eventsTogether(all: readonly (readonly ClusterEvent[])[]): readonly ClusterEvent[] {
+  const kept: ClusterEvent[] = [];
+  for (const event of all.flat().sort((a, b) => a.atMs - b.atMs)) {
+    const isKnown = kept.some(({ atMs, text }) => text === event.text && event.atMs - atMs < SAME_MS);
+    if (!isKnown) kept.push(event);
+  }
+  return kept.reverse();
+}

@@ -1,0 +1,169 @@
+/**
+ * Defines the reports on a cluster and its nodes, as used by `dcache cluster status` and other callers of the Cluster
+ * service.
+ */
+import type { MapReport } from '../../core/cluster/map/map-report.js';
+
+/** The figures of one node. If `up` is false, the node did not respond and only its ids and addresses are known. */
+export interface NodeReport {
+  readonly nodeId: string;
+  readonly raftId: number;
+  readonly up: boolean;
+  readonly pid: number;
+  readonly clientAddress: string;
+  readonly controlAddress: string;
+  readonly httpAddress: string;
+  /** The address for Redis clients, or empty if the port is closed. */
+  readonly redisAddress: string;
+  /**
+   * The Sentinel port. Undefined if the port is closed, if the node is down, or if it or the queried node runs an
+   * earlier release.
+   */
+  readonly sentinel?: { readonly address: string; readonly masterName: string } | undefined;
+  /** Undefined if the node is down, or if it or the queried node runs an earlier release. */
+  readonly settings?: SettingsReport | undefined;
+  readonly role: string;
+  readonly term: number;
+  readonly commit: number;
+  readonly applied: number;
+  readonly keys: number;
+  readonly bytes: number;
+  readonly uptimeMs: number;
+  readonly leader: string;
+  readonly version: string;
+  readonly clusterId: string;
+  readonly mode: string;
+  /** The reason why the node is not serving, or empty if it is. */
+  readonly notServing: string;
+  readonly clusterSize: number;
+  readonly needed: number;
+  readonly reachable: number;
+  /** The breakdown of `bytes` by purpose. */
+  readonly bytesFor: Readonly<Record<string, number>>;
+  /**
+   * The resident memory of the process, including `bytes`. Undefined if the node is down, or if it or the queried node
+   * runs an earlier release.
+   */
+  readonly residentBytes?: number | undefined;
+  /**
+   * The node's memory limit, the memory still free for writes and, in ecc mode, the reserve that writes cannot use. All
+   * are 0 without a limit.
+   */
+  readonly capBytes: number;
+  readonly freeBytes: number;
+  readonly reserveBytes: number;
+  /** Undefined in raft mode, and for a node that is down. */
+  readonly ecc: EccNodeReport | undefined;
+  /** Whether a supervisor starts the node again after a restart request. */
+  readonly supervised: boolean;
+  /**
+   * The totals for the values compressed since the node started: their raw size, their stored size and the time taken.
+   */
+  readonly packedRawBytes: number;
+  readonly packedStoredBytes: number;
+  readonly packingMs: number;
+  /** The recent round-trip time from the queried node to this one, or 0 for the queried node itself. */
+  readonly answerMs: number;
+  /** The shortest round-trip time within the last minute, or 0 unless it has been measured for that long. */
+  readonly leastAnswerMs: number;
+  /**
+   * The command that restarts the node from any directory on its machine. For a node that is down, it is the last one
+   * reported. Empty if it is unknown, and for a node of release 0.2.0.
+   */
+  readonly startCommand: string;
+  /** The machine of an additional worker, even if that is down. Undefined for every other node. */
+  readonly workerOf?: string | undefined;
+  /** The snapshots that the node is sending to followers. */
+  readonly snapshots: readonly SnapshotReport[];
+}
+
+/** A snapshot in transit to a follower. Invariant: done <= total. */
+export interface SnapshotReport {
+  readonly nodeId: string;
+  readonly totalBytes: number;
+  readonly doneBytes: number;
+  readonly bytesPerSecond: number;
+}
+
+export interface EccNodeReport {
+  readonly incarnation: number;
+  /** The Raft index up to which the node has applied the map. */
+  readonly mapIndex: number;
+  /** The time left on the node's lease, or 0 if it has none. */
+  readonly leaseLeftMs: number;
+  /** The numbers of data and parity positions per group with which the node was started. */
+  readonly k: number;
+  readonly m: number;
+  /** The groups that have lost more nodes than the code tolerates, as the leader last reported to this node. */
+  readonly lostGroups: readonly number[];
+  /** The progress of the learners that this node is resyncing. */
+  readonly transfers: readonly TransferReport[];
+  readonly candidateBytes: number;
+  /** If the node's share did not fit under its memory limit, the time in ms until it retries. Otherwise 0. */
+  readonly refillPauseMs: number;
+  /**
+   * The number of shard positions that fit under the node's memory limit, including those that it holds. 0 from a node
+   * of release 0.1.0.
+   */
+  readonly mostPlaces: number;
+  /** The node's failure domain: its `--zone`, or its machine. Empty from a node of release 0.1.0. */
+  readonly zone: string;
+  /** Undefined from a node of a release before 0.3.0, which persists nothing. */
+  readonly persistence?: PersistenceReport | undefined;
+}
+
+export interface PersistenceReport {
+  /** The persistence mode: `off`, `stop`, `everysec` or `always`. */
+  readonly persist: string;
+  /**
+   * The disk space needed: the node's memory limit or, without one, what it holds. It is more with a journal, and 0
+   * with `off`.
+   */
+  readonly neededBytes: number;
+  readonly freeBytes: number;
+  /**
+   * With `everysec` and `always`, the number of groups in which the node is in sync but that are not yet on its disk.
+   */
+  readonly unsavedGroups: number;
+  /** The reason why the node cannot write to its disk, or empty if it can. */
+  readonly failure: string;
+}
+
+/** The transfer of one partition's sealed segments to one learner, in bytes. Invariant: kept <= done <= total. */
+export interface TransferReport {
+  readonly group: number;
+  readonly position: number;
+  readonly nodeId: string;
+  readonly incarnation: number;
+  readonly totalBytes: number;
+  readonly doneBytes: number;
+  readonly keptBytes: number;
+  readonly bytesPerSecond: number;
+}
+
+export interface ClusterReport {
+  readonly clusterId: string;
+  readonly mode: string;
+  readonly needed: number;
+  readonly up: number;
+  readonly nodes: readonly NodeReport[];
+  /**
+   * The cluster version, which determines the formats that the nodes write, and the members that keep it from rising. 0
+   * from a node of release 0.1.0.
+   */
+  readonly clusterVersion: number;
+  /** Set if the reporting node has not caught up (I65), so that the version may be higher. */
+  readonly catchingUp?: boolean;
+  readonly heldBackBy: readonly string[];
+  /** The newest map that any running node has applied, or undefined in raft mode. */
+  readonly map: MapReport | undefined;
+}
+
+export interface SettingsReport {
+  /** The live settings in force on the node, as CONFIG GET reports them. */
+  readonly values: Readonly<Record<string, string>>;
+  /** The values that have been set for the cluster. */
+  readonly overrides: Readonly<Record<string, string>>;
+  /** The addresses, by kind, of the Redis ports that admit only users while there are none. */
+  readonly lockedPorts: Readonly<Record<string, string>>;
+}

@@ -1,0 +1,71 @@
+/**
+ * Derives from its report whether an ecc-mode cluster is serving, how many failures it tolerates and what it has lost.
+ * Pure.
+ */
+import type { MapReport } from '../../../core/cluster/map/map-report.js';
+import { zonesMayFail } from '../../../core/cluster/placement/zones.js';
+import { serviceState, type ServiceState } from '../../../core/cluster/service-state.js';
+import type { ClusterReport } from '../cluster-report.js';
+import { electorsUp } from './machines.js';
+
+/**
+ * The failures that an ecc-mode cluster tolerates, in machine-readable form. It is empty unless the cluster is fully
+ * serving.
+ */
+export interface FaultTolerance {
+  readonly nodesMayFail?: number;
+  /**
+   * The number of arbitrary whole zones that may fail. Omitted if there is only one zone, or each node is alone in its
+   * own.
+   */
+  readonly zonesMayFail?: number;
+}
+
+export function faultToleranceOf(report: ClusterReport): FaultTolerance {
+  const state = report.map && serviceStateOf(report, report.map);
+  if (state?.type !== 'serving') return {};
+  const { mayFail: nodesMayFail, zonesMayFail } = state;
+  return { nodesMayFail, ...(zonesMayFail === undefined ? {} : { zonesMayFail }) };
+}
+
+/** Returns whether the cluster is serving and how many more nodes may fail. */
+export function serviceStateOf(report: ClusterReport, map: MapReport): ServiceState {
+  return stateOf(report, map, map.k + map.m);
+}
+
+/**
+ * Returns whether data is lost: groups await a decision, or a declared loss is unacknowledged. A cold start does not
+ * count.
+ */
+export function reportsLoss(report: ClusterReport): boolean {
+  const isDeclared = report.map?.groups.some(({ loss }) => loss === 'declared') ?? false;
+  return isDeclared || lostGroups(report).length > 0;
+}
+
+/** Returns the groups that have lost more nodes than the code tolerates and await a decision, in ascending order. */
+export function lostGroups({ nodes }: ClusterReport): readonly number[] {
+  return [...new Set(nodes.flatMap(({ ecc }) => ecc?.lostGroups ?? []))].sort((a, b) => a - b);
+}
+
+export function stateOf(report: ClusterReport, map: MapReport, n: number): ServiceState {
+  const { nodes, up, needed } = report;
+  const leader = nodes.find(({ role }) => role === 'leader');
+  const isUp = (nodeId: string, incarnation: number): boolean =>
+    nodes.some((node) => node.nodeId === nodeId && node.ecc?.incarnation === incarnation);
+  const zones = new Map(nodes.flatMap(({ nodeId, ecc }) => (ecc === undefined ? [] : [[nodeId, ecc.zone]])));
+  const names = new Set(zones.values());
+  // If each node has a zone of its own, the zones add no information.
+  const isInformative = names.size > 1 && names.size < zones.size && !names.has('');
+  const voters = nodes.filter(({ role }) => role === 'leader' || role === 'follower').map(({ nodeId }) => nodeId);
+  const zoned = { zoneOf: (nodeId: string) => zones.get(nodeId), voters, votersNeeded: needed, isUp };
+  return serviceState(map, n, leader !== undefined, {
+    nodes: nodes.length,
+    up,
+    // The leader knows which nodes vote, and this report knows which respond.
+    votersUp: Math.min(up, leader?.reachable ?? electorsUp(report)),
+    votersNeeded: needed,
+    lostGroups: lostGroups(report),
+    isUp,
+    zonesMayFail: isInformative ? zonesMayFail(map, zoned) : undefined,
+  });
+}

@@ -1,0 +1,130 @@
+/** Identifies the problems that a cluster's nodes can detect, and what the operator can do about them. Pure. */
+import type { RecoveringNode } from '../../../core/recovery/recovery-state.js';
+import type { ClusterReport } from '../cluster-report.js';
+import { explain } from './explanation.js';
+import { diskProblems, MORE_DISK, TAKE_NOTE, undoneSentence } from './sentences.js';
+import { startCommand } from './start-command.js';
+
+export interface Finding {
+  readonly severity: 'problem' | 'hint';
+  readonly text: string;
+  /** The advice, as sentences. A command to type comes at the end, after a colon. */
+  readonly toDo: readonly string[];
+}
+
+/** The fields of a node's overview that this module examines. */
+export interface NodeLoad {
+  readonly nodeId: string;
+  readonly up: boolean;
+  readonly capBytes: number;
+  readonly freeBytes: number;
+  /** The shortest round-trip time within the last minute, or 0 unless it has been measured for that long. */
+  readonly leastAnswerMs: number;
+  readonly timeline: Readonly<Record<'endMs' | 'lateMs', readonly (number | null)[]>>;
+}
+
+/** Event-loop lag or a round-trip time of this length is noticeable. */
+const SLOW_MS = 50;
+/** Only slowness that lasts this long is reported, since a busy machine is briefly slow now and then. */
+const LASTING_MS = 60_000;
+/**
+ * The factor by which a node must be slower than the median. If all nodes are slow, the cause is the machine or the
+ * load.
+ */
+const SLOWER_THAN_OTHERS = 4;
+/** A key with this share of the requests is a hot key, whose load falls on a single node. */
+const HOT_SHARE = 0.2;
+/** A key with a lower request rate causes no trouble. */
+const HOT_PER_SECOND = 100;
+const MIN_FREE = 0.05;
+
+export function findingsOf(
+  report: ClusterReport,
+  state: readonly RecoveringNode[],
+  nodes: readonly NodeLoad[],
+  busiest: readonly { readonly key: string; readonly share: number; readonly perSecond: number }[],
+): readonly Finding[] {
+  const { missing, toDo } = explain(report, state, startCommand);
+  const isWhole = missing.length === 0 && toDo.length === 0;
+  return [
+    ...(isWhole
+      ? []
+      : [
+          {
+            severity: 'problem',
+            text: `${missing.join('; ') || 'An operator must decide how to continue'}.`,
+            toDo,
+          } as const,
+        ]),
+    ...diskProblems(report).map((lack): Finding => ({ severity: 'hint', text: `${lack}.`, toDo: [MORE_DISK] })),
+    ...[undoneSentence(report) ?? []]
+      .flat()
+      .map((undone): Finding => ({ severity: 'hint', text: `${undone}.`, toDo: [TAKE_NOTE] })),
+    ...slowNodes(nodes, isWhole),
+    ...fullNodes(nodes),
+    ...hotKeys(busiest),
+  ];
+}
+
+/** @param isWhole Whether the cluster can tolerate the brief absence of one node. */
+function slowNodes(nodes: readonly NodeLoad[], isWhole: boolean): readonly Finding[] {
+  const up = nodes.filter((node) => node.up);
+  return up.flatMap((node) => {
+    const others = up.filter((other) => other !== node);
+    const late = outstanding(node, others, minLagMs, 'had an event-loop lag of');
+    const waits = outstanding(node, others, ({ leastAnswerMs }) => leastAnswerMs, 'had a peer round-trip time of');
+    if (late === undefined && waits === undefined) return [];
+    const text = `${node.nodeId} has been slow for a minute: it ${late ?? waits}.`;
+    const advice = 'check its machine for other users of CPU time or memory, and check its network: top';
+    const restart = `or restart it while the other nodes serve: dcache cluster restart ${node.nodeId}`;
+    return [{ severity: 'hint', text, toDo: isWhole ? [advice, restart] : [advice] }];
+  });
+}
+
+/** Returns the smallest event-loop lag of the last minute, or 0 unless the whole minute is known. */
+function minLagMs({ timeline: { endMs, lateMs } }: NodeLoad): number {
+  const sinceMs = (endMs.at(-1) ?? 0) - LASTING_MS;
+  if ((endMs[0] ?? Infinity) > sinceMs) return 0;
+  return Math.min(...lateMs.filter((_, i) => (endMs[i] ?? 0) > sinceMs).map((ms) => ms ?? 0));
+}
+
+/**
+ * Returns a phrase such as "was late by 200 ms or more, the others by 20 ms" if the node is much slower than the
+ * others.
+ */
+function outstanding(
+  node: NodeLoad,
+  others: readonly NodeLoad[],
+  of: (node: NodeLoad) => number,
+  what: string,
+): string | undefined {
+  const usual = others.map(of).sort((a, b) => a - b)[Math.floor(others.length / 2)] ?? 0;
+  const ms = of(node);
+  if (ms < SLOW_MS || ms < SLOWER_THAN_OTHERS * usual) return undefined;
+  return `${what} at least ${Math.round(ms)} ms throughout, the other nodes ${Math.round(usual)} ms`;
+}
+
+function fullNodes(nodes: readonly NodeLoad[]): readonly Finding[] {
+  const full = nodes.filter(({ up, capBytes, freeBytes }) => up && capBytes > 0 && freeBytes < MIN_FREE * capBytes);
+  if (full.length === 0) return [];
+  const names = full.map(({ nodeId }) => nodeId).join(', ');
+  const text =
+    `${names} ${full.length === 1 ? 'has' : 'have'} less than 5% of --max-memory left: keys are evicted, or ` +
+    'writes are rejected.';
+  const toDo = ['raise the limit: dcache cluster config maxmemory SIZE', 'or add a node: dcache cluster add NAME'];
+  return [{ severity: 'hint', text, toDo }];
+}
+
+function hotKeys(
+  busiest: readonly { readonly key: string; readonly share: number; readonly perSecond: number }[],
+): readonly Finding[] {
+  return busiest
+    .filter(({ share, perSecond }) => share >= HOT_SHARE && perSecond >= HOT_PER_SECOND)
+    .map(({ key, share, perSecond }) => ({
+      severity: 'hint',
+      text:
+        `The hot key ${key} receives ${Math.round(100 * share)}% of the requests, ${Math.round(perSecond)} ` +
+        'ops/s. One node serves all of them.',
+      toDo: ['cache its value briefly in the application, or spread it over several keys'],
+    }));
+}

@@ -1,0 +1,18 @@
+/** Reduces a cluster report to the state that `cluster status`, `top`, `doctor` and the dashboard show. Pure. */
+import { isFullyRedundant } from '../../../core/cluster/redundancy.js';
+import type { ClusterReport } from '../cluster-report.js';
+import { reportsLoss, serviceStateOf } from './cluster-state.js';
+
+export type HealthState = 'HEALTHY' | 'DEGRADED' | 'UNAVAILABLE';
+
+/** Returns whether the cluster serves all of its keys. */
+export function isServing(report: ClusterReport): boolean {
+  if (report.map !== undefined) return serviceStateOf(report, report.map).type === 'serving';
+  return report.up >= report.needed && report.nodes.some(({ role }) => role === 'leader');
+}
+
+/** A declared data loss keeps the cluster DEGRADED until it is acknowledged, as it keeps the exit code of `cluster status` at 6. */
+export function healthOf(report: ClusterReport): HealthState {
+  if (!isServing(report)) return 'UNAVAILABLE';
+  return isFullyRedundant(report) && !reportsLoss(report) ? 'HEALTHY' : 'DEGRADED';
+}

@@ -1,0 +1,99 @@
+/** Derives from the cluster report a node's shard positions in ecc mode, and which nodes would take them over. Pure. */
+import { featuresOf } from '../../../base/features.js';
+import { assignPositions, type GroupPositions } from '../../../core/cluster/placement/position-assignment.js';
+import { shardPositionsHeld } from '../../../core/cluster/placement/shard-counts.js';
+import type { ClusterReport, NodeReport } from '../cluster-report.js';
+
+export interface NodePart {
+  /**
+   * The number of partitions for which the node is primary, and of groups in which it is in sync. Both are 0 while it
+   * is down, and in raft mode.
+   */
+  readonly led: number;
+  readonly held: number;
+}
+
+export function partOf({ map, nodes }: ClusterReport, nodeId: string): NodePart {
+  const isUp = nodes.some((node) => node.nodeId === nodeId && node.up);
+  if (map === undefined || !isUp) return { led: 0, held: 0 };
+  const positions = map.groups.flatMap((group) => group.positions);
+  return {
+    led: positions.filter(({ primary }) => primary === nodeId).length,
+    held: positions.filter(({ holder, state }) => holder === nodeId && state === 'in-sync').length,
+  };
+}
+
+/** Returns the number of shard positions that these nodes hold. */
+export function placesLeft(report: ClusterReport, ...nodeIds: readonly string[]): number {
+  return positionsOfGroups(report).flatMap(({ holders }) => holders.filter((holder) => nodeIds.includes(holder)))
+    .length;
+}
+
+/** Returns the nodes that now hold the shard positions that this node held before. */
+export function takersOf(before: ClusterReport, after: ClusterReport, nodeId: string): readonly string[] {
+  const now = positionsOfGroups(after);
+  return positionsOfGroups(before).flatMap(({ id, holders }) => {
+    const taker = now[id]?.holders[holders.indexOf(nodeId)];
+    return taker === undefined || taker === nodeId ? [] : taker;
+  });
+}
+
+export interface Successors {
+  /** The nodes that would get its shard positions, each once, in group order. */
+  readonly nodes: readonly string[];
+  /**
+   * The number of shard positions that would wait, because there are nodes outside their groups but none has enough
+   * free memory.
+   */
+  readonly withoutRoom: number;
+}
+
+/**
+ * Returns the nodes that would get these nodes' shard positions if they were replaced now, as
+ * cluster/placement/replacement-plan.ts chooses them.
+ */
+export function successorsOf(report: ClusterReport, ...nodeIds: readonly string[]): Successors {
+  const groups = positionsOfGroups(report);
+  const others = report.nodes.filter((node) => node.up && !nodeIds.includes(node.nodeId));
+  const zones = new Map(others.map((node) => [node.nodeId, node.ecc?.zone ?? '']));
+  const zoneOf = (other: string): string => zones.get(other) ?? '';
+  const allotted = assignPositions(
+    groups,
+    (_, holder) => nodeIds.includes(holder),
+    takersAmong(others, report),
+    zoneOf,
+  );
+  const hasOutsideNode = ({ group }: { readonly group: number }): boolean =>
+    others.some((other) => groups[group]?.holders.includes(other.nodeId) === false);
+  const waiting = countsPositions(report) ? allotted.filter(({ by }) => by === undefined).filter(hasOutsideNode) : [];
+  return { nodes: [...new Set(allotted.flatMap(({ by }) => by ?? []))], withoutRoom: waiting.length };
+}
+
+function positionsOfGroups({ map }: ClusterReport): readonly GroupPositions<string>[] {
+  return (map?.groups ?? []).map(({ id, positions }) => ({ id, holders: positions.map(({ holder }) => holder) }));
+}
+
+function countsPositions({ clusterVersion }: ClusterReport): boolean {
+  return featuresOf(clusterVersion).placementByCapacity;
+}
+
+/**
+ * Returns the candidate nodes with the number of shard positions that each can hold. Before the cluster version that
+ * counts positions, one node that has none takes them all.
+ */
+function takersAmong(nodes: readonly NodeReport[], report: ClusterReport): ReadonlyMap<string, number> {
+  if (countsPositions(report)) return new Map(nodes.map(({ nodeId, ecc }) => [nodeId, shardCapacity(ecc)]));
+  const held = shardPositionsHeld(positionsOfGroups(report));
+  const [spare] = nodes
+    .map(({ nodeId }) => nodeId)
+    .filter((nodeId) => !held.has(nodeId))
+    .sort();
+  return new Map(spare === undefined ? [] : [[spare, Infinity]]);
+}
+
+/**
+ * Returns how many shard positions a node can hold, which is 0 while it reports that its current share does not fit.
+ */
+function shardCapacity(ecc: NodeReport['ecc']): number {
+  return ecc === undefined || ecc.refillPauseMs > 0 ? 0 : ecc.mostPlaces;
+}

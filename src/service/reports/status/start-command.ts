@@ -1,0 +1,107 @@
+/**
+ * Builds the commands that start a cluster's nodes from what they reported or, for nodes that report nothing, from what
+ * the cluster knows. Pure.
+ */
+import { basePortOf, nodeNumberOf } from '../../../core/cluster/default-layout.js';
+import { workerCountOf } from '../../../core/cluster/membership/machines.js';
+import type { ClusterReport, NodeReport } from '../cluster-report.js';
+import { machineOf } from './machines.js';
+
+/** The details that are known only on the machine where the command is shown. */
+export interface StartedHere {
+  /** How this program is invoked. */
+  readonly program: string;
+  /** Either ` --data-dir FOLDER` or an empty string. */
+  readonly folderFlag: string;
+}
+
+const ANYWHERE: StartedHere = { program: 'dcache', folderFlag: '' };
+
+/** Returns the command that restarts a node on its machine. */
+export function startCommand(
+  node: NodeReport,
+  { nodes }: Pick<ClusterReport, 'nodes'>,
+  { program, folderFlag } = ANYWHERE,
+): string {
+  if (node.startCommand !== '') return node.startCommand;
+  const machine = machineOf(node);
+  const sibling = nodes.find((other) => machineOf(other) === machine && other.startCommand !== '');
+  if (sibling !== undefined) return sibling.startCommand;
+  if (!isOfDefaultLayout(node)) return commandLine(machine, '... (as it was started before)', ANYWHERE.program);
+  const workers = workerCountOf(nodes, machine);
+  return commandLine(machine, `${flagsOf(nodes)}${folderFlag}${workers > 1 ? ` --workers ${workers}` : ''}`, program);
+}
+
+/** The placeholder for the address of a machine that is unknown here. */
+const HOST = 'HOST';
+
+/** Returns the command that starts a joining node, modelled on an existing one. */
+export function joinCommand(
+  nodeId: string,
+  { nodes }: Pick<ClusterReport, 'nodes'>,
+  { program }: Pick<StartedHere, 'program'> = ANYWHERE,
+): string {
+  const isDefault = nodeNumberOf(nodeId) !== undefined && nodes.every(isOfDefaultLayout);
+  // A configuration file may be specific to its node.
+  const model = nodes.find((node) => node.startCommand !== '' && !node.startCommand.includes(' --config '));
+  if (model !== undefined && (isDefault || !isOfDefaultLayout(model))) return likeCommand(model, nodeId, nodes);
+  const others = '... (--peers, --k and --m as on the other nodes, and its own addresses)';
+  return isDefault ? commandLine(nodeId, flagsOf(nodes), program) : commandLine(nodeId, others, ANYWHERE.program);
+}
+
+/** Returns the command that replaces a node with another machine, or undefined if no specific command can be given. */
+export function replaceCommand(node: NodeReport): string | undefined {
+  if (node.startCommand === '' || isOfDefaultLayout(node)) return undefined;
+  return `${elsewhere(node)} --replace`;
+}
+
+/**
+ * Adapts another node's command. Files and directories named after that node get the new name: `.dcache/ecc/n4`,
+ * `tls/n4.pem`, `tls/n4-key.pem`.
+ */
+function likeCommand(model: NodeReport, nodeId: string, nodes: readonly NodeReport[]): string {
+  return elsewhere(model)
+    .replace(/ --id \S+/, () => ` --id ${nodeId}`)
+    .replace(/ --nodes \d+/, () => ` --nodes ${defaultNodeCount(nodes)}`)
+    .replace(new RegExp(`/${machineOf(model)}(?=-key\\.|[^\\w-]|$)`, 'g'), () => `/${nodeId}`);
+}
+
+/**
+ * Replaces a node's own addresses with the placeholder for another machine. They are separate words, whereas each
+ * address in `--peers` is preceded by a name.
+ */
+function elsewhere(node: NodeReport): string {
+  if (isOfDefaultLayout(node)) return node.startCommand;
+  const own = node.clientAddress.replace(/:\d+$/, '');
+  const isOwn = (word: string): boolean => word === own || word.startsWith(`${own}:`) || word.startsWith(`'${own}:`);
+  const words = node.startCommand.split(' ').map((word) => (isOwn(word) ? word.replace(own, HOST) : word));
+  return words.join(' ');
+}
+
+/** Returns a note that explains the placeholder if the command contains it, and usually an empty string. */
+export function aboutHost(command: string): string {
+  return / '?HOST\b/.test(command) ? ', with its address for HOST' : '';
+}
+
+function commandLine(nodeId: string, flags: string, program: string): string {
+  return `${program} node start --id ${nodeId} ${flags}`;
+}
+
+function isOfDefaultLayout(node: NodeReport): boolean {
+  return basePortOf(machineOf(node), node.clientAddress) !== undefined;
+}
+
+/** Returns the flags that are the same on all nodes. */
+function flagsOf(nodes: readonly NodeReport[]): string {
+  const known = nodes.find(({ up }) => up) ?? nodes[0];
+  const ecc = known?.ecc;
+  const code = ecc === undefined ? '' : ` --k ${ecc.k} --m ${ecc.m}`;
+  return `--mode ${known?.mode} --nodes ${defaultNodeCount(nodes)}${code}`;
+}
+
+/** Returns a node count large enough to include an existing node, since the first ones may have been removed. */
+function defaultNodeCount(nodes: readonly NodeReport[]): number {
+  const { ecc } = nodes.find(({ up }) => up) ?? nodes[0] ?? {};
+  const numbers = nodes.map(({ nodeId }) => nodeNumberOf(nodeId) ?? 0);
+  return Math.max(ecc === undefined ? 1 : ecc.k + ecc.m, ...numbers);
+}

@@ -1,2 +1,0 @@
-/** The worker thread of dictionary-trainer.ts. Piscina starts it; it is never imported. */
-export { tryDictionary as default } from '../../compression/dictionary-trial.js';

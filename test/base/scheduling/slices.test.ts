@@ -1,0 +1,49 @@
+import { expect, test } from 'vitest';
+import { Slices } from '../../../src/base/scheduling/slices.js';
+import { VirtualScheduler } from '../../support/virtual-scheduler.js';
+
+test('all that is added is done, in order, in short slices with a rest after each', async () => {
+  const scheduler = new VirtualScheduler();
+  const slices = new Slices(scheduler);
+  const done: { readonly piece: number; readonly atMs: number }[] = [];
+  for (let piece = 0; piece < 30; piece++) {
+    slices.add(() => {
+      done.push({ piece, atMs: scheduler.nowMs() });
+      scheduler.hold(1);
+    });
+  }
+  await scheduler.advance(1_000);
+  expect(done.map(({ piece }) => piece)).toEqual(Array.from({ length: 30 }, (_, i) => i));
+  // Other work gets two thirds of the thread, and waits for a few milliseconds.
+  expect(done.at(-1)?.atMs).toBeGreaterThanOrEqual(3 * 25);
+  const together = done.map(({ atMs }) => done.filter((other) => other.atMs >= atMs && other.atMs < atMs + 5).length);
+  expect(Math.max(...together)).toBeLessThanOrEqual(5);
+});
+
+test('what a piece adds comes in a later slice, and a rest that is not over is kept', async () => {
+  const scheduler = new VirtualScheduler();
+  const slices = new Slices(scheduler);
+  const startsMs: number[] = [];
+  const piece = (left: number) => (): void => {
+    startsMs.push(scheduler.nowMs());
+    scheduler.hold(2);
+    if (left > 0) slices.add(piece(left - 1));
+  };
+  slices.add(piece(3));
+  await scheduler.advance(1_000);
+  expect(startsMs).toEqual([0, 6, 12, 18]);
+});
+
+test('urgent pieces run in order, one in each event-loop iteration', async () => {
+  const scheduler = new VirtualScheduler();
+  const slices = new Slices(scheduler);
+  const done: string[] = [];
+  slices.addUrgent(() => {
+    done.push('first');
+    slices.addUrgent(() => done.push('third'));
+  });
+  slices.addUrgent(() => done.push('second'));
+  scheduler.nextIteration(() => done.push('request'));
+  await scheduler.advance(1);
+  expect(done).toEqual(['first', 'request', 'second', 'third']);
+});

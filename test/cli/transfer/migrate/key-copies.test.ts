@@ -1,0 +1,28 @@
+import { expect, test } from 'vitest';
+import { fetchCopies } from '../../../../src/cli/transfer/migrate/key-copies.js';
+import { ResyncNeeded } from '../../../../src/cli/transfer/migrate/replica-link.js';
+import type { Question, RedisConnection } from '../../../../src/cli/transfer/redis-source/connection.js';
+
+/** Fetches keys whose names are their sizes in MiB, and returns the names of those that were dumped. */
+async function fetched(sizes: readonly number[]): Promise<readonly string[]> {
+  const replyTo = ([name, , key]: Question): unknown =>
+    name === 'memory' ? Number(key) * 2 ** 20 : [['master', 1], [1, 0], -1, 'list', Buffer.of()];
+  const source = {
+    select: () => Promise.resolve(),
+    ask: (questions: readonly Question[]) => Promise.resolve(questions.map(replyTo)),
+  } as unknown as RedisConnection;
+  const copies = await fetchCopies(
+    source,
+    sizes.map((size) => ({ database: 0, key: Buffer.from(`${size}`) })),
+  );
+  return copies.map(({ key }) => String(key));
+}
+
+test('only as many keys are dumped as fit in memory, and at least one', async () => {
+  expect(await fetched([1, 9, 8, 2])).toEqual(['1', '9', '8']);
+  expect(await fetched([60, 1])).toEqual(['60']);
+});
+
+test('a key that is too large for a dump needs a snapshot', async () => {
+  await expect(fetched([1, 65])).rejects.toThrow(ResyncNeeded);
+});

@@ -1,0 +1,125 @@
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { MalformedBytes } from '../../../../src/base/byte-reader.js';
+import {
+  decodeAddedMembers,
+  decodeMemberCommand,
+  decodeMembers,
+  encodeAddedMembers,
+  encodeMemberCommand,
+  encodeMembers,
+} from '../../../../src/core/cluster/membership/member-codec.js';
+import { applyMemberCommand, NO_MEMBERS } from '../../../../src/core/cluster/membership/members.js';
+import { EMPTY_REGISTRY } from '../../../../src/core/cluster/membership/registry.js';
+import { member, someCommand, someMember, someMembers } from '../some-members.js';
+
+/** Each format, with a generator of its values, its encoder and its decoder. */
+const FORMATS = {
+  'a member command': format(someCommand, encodeMemberCommand, decodeMemberCommand),
+  'the context of a membership change': format(
+    fc.array(someMember, { minLength: 1, maxLength: 3 }),
+    encodeAddedMembers,
+    decodeAddedMembers,
+  ),
+  'a list of nodes': format(someMembers, encodeMembers, decodeMembers),
+};
+
+function format<T>(some: fc.Arbitrary<T>, encode: (value: T) => Uint8Array, decode: (bytes: Uint8Array) => unknown) {
+  return {
+    roundTrip: () =>
+      fc.assert(
+        fc.property(some, (value) => {
+          expect(decode(encode(value))).toEqual(value);
+        }),
+      ),
+    cutShort: () =>
+      fc.assert(
+        fc.property(some, (value) => {
+          const bytes = encode(value);
+          // The context of a change is empty if no member is added.
+          for (let length = 1; length < bytes.length; length++) {
+            expect(() => decode(bytes.subarray(0, length)), `first ${length} bytes`).toThrow(MalformedBytes);
+          }
+          expect(() => decode(Uint8Array.of(...bytes, 0))).toThrow(MalformedBytes);
+        }),
+        { numRuns: 20 },
+      ),
+  };
+}
+
+describe.each(Object.entries(FORMATS))('%s', (_, { roundTrip, cutShort }) => {
+  test('is decoded as it was encoded', roundTrip);
+  test('is refused when it was cut short or goes on', cutShort);
+});
+
+test('the list before the first entry can be written and read', () => {
+  expect(decodeMembers(encodeMembers(NO_MEMBERS))).toEqual(NO_MEMBERS);
+});
+
+test('an empty context adds nobody', () => {
+  expect(decodeAddedMembers(new Uint8Array(0))).toEqual([]);
+});
+
+test('names, raft ids and cluster ids that cannot be are refused', () => {
+  const update = encodeMemberCommand({ type: 'update', member: member(1) });
+  const withRaftId0 = update.slice();
+  withRaftId0[3] = 0;
+  expect(() => decodeMemberCommand(withRaftId0)).toThrow('not a raft id');
+  const withSpaceInName = update.slice();
+  withSpaceInName[5] = 0x20;
+  expect(() => decodeMemberCommand(withSpaceInName)).toThrow('not a node id');
+});
+
+test('which events of keys are published outlives the log, in a format that is written only then', () => {
+  const before = { ...NO_MEMBERS, version: 5 };
+  const command = decodeMemberCommand(encodeMemberCommand({ type: 'key-events', letters: 'xE' }));
+  const after = encodeMembers(applyMemberCommand(before, command));
+  expect(decodeMembers(after)).toEqual({ ...before, keyEvents: 'xE' });
+  expect([encodeMembers(before)[0], after[0]]).toEqual([4, 5]);
+});
+
+test('a later format is refused by number', () => {
+  expect(() => decodeMembers(Uint8Array.of(9))).toThrow('list of nodes of format 9, this version reads 1 to 8');
+});
+
+test('the list keeps the format of the first release until the cluster version rises', () => {
+  const format = (version: number): number | undefined => encodeMembers({ ...NO_MEMBERS, version })[0];
+  expect([format(1), format(2)]).toEqual([3, 4]);
+});
+
+/** A member of an earlier format is shorter: each format has added a field, which is one zero byte for this member. */
+test.each([
+  ['incarnations', 2, 1],
+  ['data addresses', 1, 2],
+])('what was written before there were %s is still read', (_, format, missing) => {
+  const command = encodeMemberCommand({ type: 'update', member: member(1) });
+  command[1] = format;
+  expect(decodeMemberCommand(command.subarray(0, -missing))).toEqual({ type: 'update', member: member(1) });
+  const added = encodeAddedMembers([member(4)]);
+  added[0] = format;
+  expect(decodeAddedMembers(added.subarray(0, -missing))).toEqual([member(4)]);
+  const list = encodeMembers({ ...NO_MEMBERS, list: [member(1)] });
+  list[0] = format;
+  expect(decodeMembers(list.subarray(0, -missing)).list).toEqual([member(1)]);
+});
+
+test.each(['off', 'stop'] as const)('persist %s is in the log and in snapshots', (persist) => {
+  expect(decodeMemberCommand(encodeMemberCommand({ type: 'persist', persist }))).toEqual({ type: 'persist', persist });
+  const members = { ...NO_MEMBERS, version: 5, keyEvents: 'Ex', persist };
+  expect(decodeMembers(encodeMembers(members))).toEqual(members);
+});
+
+test('the machine of a worker is kept, in a format that is written only for workers', () => {
+  const worker = { ...member(2), workerOf: 'n1' };
+  const list = [member(1), worker];
+  expect(decodeAddedMembers(encodeAddedMembers(list))).toEqual(list);
+  expect(decodeMemberCommand(encodeMemberCommand({ type: 'update', member: worker }))).toMatchObject({
+    member: worker,
+  });
+  for (const settings of [{}, { registry: EMPTY_REGISTRY }]) {
+    const members = { ...NO_MEMBERS, list, version: 9, keyEvents: '', ...settings };
+    expect(decodeMembers(encodeMembers(members))).toEqual(members);
+  }
+  expect(encodeAddedMembers([member(1)])[0]).toBe(3);
+  expect(encodeMembers({ ...NO_MEMBERS, registry: EMPTY_REGISTRY })[0]).toBe(7);
+});

@@ -1,0 +1,239 @@
+import { describe, expect, test } from 'vitest';
+import { NEWEST_CLUSTER_VERSION } from '../../../../src/core/cluster/cluster-version.js';
+import { defaultGroups } from '../../../../src/core/cluster/default-layout.js';
+import { applyMapCommand } from '../../../../src/core/cluster/map/apply-map-command.js';
+import { EMPTY_MAP, type ClusterMap } from '../../../../src/core/cluster/map/cluster-map.js';
+import type { MapCommand } from '../../../../src/core/cluster/map/map-commands.js';
+import { planReplacement } from '../../../../src/core/cluster/placement/replacement-plan.js';
+import { shardPositionsHeld } from '../../../../src/core/cluster/placement/shard-counts.js';
+import { applyAll, groupOf, incarnationOf, incarnations, newMap, node, nodes } from '../some-maps.js';
+import { NOW, observe, planMapChange, TIMINGS } from '../some-observations.js';
+
+/** RS(3, 2) of n1 to n5, of which n3 is out of all groups. */
+const MAP = newMap(3, 2);
+const OUT = applyAll(
+  MAP,
+  MAP.groups.map(({ id }) => ({ type: 'remove', group: id, epoch: 1, member: incarnationOf(3) }) as const),
+);
+/** The observation of n3, which has been silent for a long time. */
+const GONE = { 3: { incarnation: 0, leased: false } };
+const without = (count: number, ...gone: number[]) => nodes(count).filter((id) => !gone.map(node).includes(id));
+
+type Changes = Parameters<typeof observe>[2];
+
+/**
+ * Returns observations with the first `count` nodes up, except for `changes`, and with all but the `removed` ones as
+ * members.
+ */
+function plan(
+  map: ClusterMap,
+  id: number,
+  count: number,
+  changes: Changes,
+  removed: readonly number[],
+  replaceAfterMs = 0,
+  clusterVersion = NEWEST_CLUSTER_VERSION,
+) {
+  const members = without(count, ...removed);
+  const leadsSinceMs = NOW - MINUTES_10;
+  return planReplacement(
+    map,
+    groupOf(map, id),
+    observe(map, count, changes, { members, replaceAfterMs, leadsSinceMs, clusterVersion }),
+  );
+}
+
+const MINUTES_10 = 600_000;
+const silentFor = (heardMsAgo: number) => ({ heardMsAgo, leased: false });
+
+const replaced = (group: number, by: number, holder = 3, epoch = 2): MapCommand => ({
+  type: 'replace-holder',
+  group,
+  epoch,
+  holder: node(holder),
+  by: node(by),
+});
+
+describe('another node gets the position of a holder', () => {
+  test('that was taken out of the cluster', () => {
+    expect(plan(OUT, 0, 6, GONE, [3])).toEqual(replaced(0, 6));
+    expect(planMapChange(OUT, observe(OUT, 6, GONE, { members: without(6, 3) }))).toEqual(replaced(0, 6));
+  });
+
+  test('not of one that is only down for now, nor while the list of nodes is not known', () => {
+    expect(plan(OUT, 0, 6, GONE, [])).toBeUndefined();
+    expect(plan(OUT, 0, 6, { 3: silentFor(MINUTES_10 - 1) }, [], MINUTES_10)).toBeUndefined();
+    expect(plan(OUT, 0, 6, { 3: silentFor(50) }, [], MINUTES_10)).toBeUndefined();
+    expect(planReplacement(OUT, groupOf(OUT), observe(OUT, 6, GONE))).toBeUndefined();
+  });
+
+  test('that is silent for as long as nodes are waited for (I15)', () => {
+    expect(plan(OUT, 0, 6, { 3: silentFor(MINUTES_10) }, [], MINUTES_10)).toEqual(replaced(0, 6));
+    expect(plan(OUT, 0, 6, { 3: silentFor(MINUTES_10) }, [])).toBeUndefined();
+  });
+
+  test('that this leader has never heard from, counted from its election', () => {
+    const since = (leadsSinceMs: number) => ({ members: nodes(6), replaceAfterMs: MINUTES_10, leadsSinceMs });
+    const planned = (leadsSinceMs: number) =>
+      planReplacement(OUT, groupOf(OUT), observe(OUT, 6, GONE, since(leadsSinceMs)));
+    expect(planned(NOW - MINUTES_10 + 1)).toBeUndefined();
+    expect(planned(NOW - MINUTES_10)).toEqual(replaced(0, 6));
+  });
+
+  test('not of one whose heartbeats may still wait for a leader that was held up itself', () => {
+    const held = (awakeSinceMs: number) => ({ members: nodes(6), replaceAfterMs: MINUTES_10, awakeSinceMs });
+    const planned = (awakeSinceMs: number) =>
+      planReplacement(OUT, groupOf(OUT), observe(OUT, 6, { 3: silentFor(MINUTES_10) }, held(awakeSinceMs)));
+    expect(planned(NOW - 1)).toBeUndefined();
+    expect(planned(NOW - MINUTES_10)).toEqual(replaced(0, 6));
+  });
+
+  test('not of one that only counts as late, however short the wait is', () => {
+    const silent = silentFor(TIMINGS.heartbeatTimeoutMs - 1);
+    expect(plan(OUT, 0, 6, { 3: silent }, [], 1)).toBeUndefined();
+    expect(plan(OUT, 0, 6, { 3: silentFor(TIMINGS.heartbeatTimeoutMs) }, [], 1)).toEqual(replaced(0, 6));
+  });
+
+  test('once that one is out of the group: in sync or joining it leaves first', () => {
+    const dead = { heardMsAgo: TIMINGS.heartbeatTimeoutMs, leased: false };
+    const members = without(6, 3);
+    expect(plan(MAP, 0, 6, { 3: dead }, [3])).toBeUndefined();
+    expect(planMapChange(MAP, observe(MAP, 6, { 3: dead }, { members }))).toMatchObject({ type: 'remove' });
+    const joining = applyAll(OUT, [{ type: 'join', group: 0, epoch: 2, member: incarnationOf(3, 2), replaces: 0 }]);
+    const second = { 3: { ...dead, incarnation: 2 } };
+    expect(plan(joining, 0, 6, second, [3])).toBeUndefined();
+    expect(planMapChange(joining, observe(joining, 6, second, { members }))).toMatchObject({ type: 'stop-joining' });
+  });
+
+  test('if it is up, is a member, and is not stopping', () => {
+    expect(plan(OUT, 0, 7, { ...GONE, 6: { report: { leaving: true } } }, [3])).toEqual(replaced(0, 7));
+    expect(plan(OUT, 0, 6, { ...GONE, 6: { heardMsAgo: TIMINGS.heartbeatTimeoutMs } }, [3])).toBeUndefined();
+    expect(plan(OUT, 0, 6, GONE, [3, 6])).toBeUndefined();
+  });
+});
+
+test('and the replaced node holds nothing when it returns', () => {
+  const replacedBy6 = applyAll(
+    OUT,
+    OUT.groups.map(({ id }) => replaced(id, 6)),
+  );
+  for (const { id } of OUT.groups) {
+    expect(plan(replacedBy6, id, 6, { 3: { incarnation: 2 } }, [], MINUTES_10)).toBeUndefined();
+  }
+});
+
+/** Plans all groups with a position to reassign at once, and returns the map after their commands. */
+function replaceAll(map: ClusterMap, count: number, changes: Changes, removed: readonly number[]): ClusterMap {
+  const commands = map.groups.flatMap(({ id }) => plan(map, id, count, changes, removed) ?? []);
+  return applyAll(map, commands);
+}
+
+const placesOfAll = (map: ClusterMap) =>
+  Object.fromEntries([...shardPositionsHeld(map.groups)].sort(([a], [b]) => (a < b ? -1 : 1)));
+
+/** RS(3, 2) with seven groups on n1 to n7, each starting one node later. */
+const WIDE = applyMapCommand(
+  EMPTY_MAP,
+  { type: 'create-groups', k: 3, m: 2, groups: defaultGroups(nodes(7), 3, 2), members: incarnations(7) },
+  1,
+);
+
+function without3(map: ClusterMap): ClusterMap {
+  const held = map.groups.filter(({ holders }) => holders.includes(node(3)));
+  return applyAll(
+    map,
+    held.map(({ id, epoch }) => ({ type: 'remove', group: id, epoch, member: incarnationOf(3) }) as const),
+  );
+}
+
+describe('the positions of a node that is gone', () => {
+  test('are shared by all other nodes', () => {
+    const map = replaceAll(without3(WIDE), 7, GONE, [3]);
+    expect(placesOfAll(map)).toEqual({ n1: 6, n2: 6, n4: 6, n5: 6, n6: 6, n7: 5 });
+    expect(map.groups.every(({ holders }) => new Set(holders).size === 5)).toBe(true);
+  });
+
+  test('go first to the node that holds the fewest', () => {
+    expect(placesOfAll(replaceAll(OUT, 7, GONE, [3]))).toEqual({ n1: 5, n2: 5, n4: 5, n5: 5, n6: 3, n7: 2 });
+  });
+
+  test('never go to a node without memory for another', () => {
+    const full = { report: { mostPlaces: 5 } };
+    const few = { ...GONE, 1: full, 2: full, 4: full, 5: full, 6: { report: { mostPlaces: 7 } }, 7: full };
+    const map = replaceAll(without3(WIDE), 7, few, [3]);
+    expect(placesOfAll(map)).toMatchObject({ n1: 5, n2: 5, n3: 3, n4: 5, n5: 5, n6: 7, n7: 5 });
+    expect(placesOfAll(replaceAll(map, 7, few, [3]))).toEqual(placesOfAll(map));
+  });
+
+  test('never go to a node that reports that its share does not fit', () => {
+    const short = { ...GONE, 6: { report: { refillPaused: true } } };
+    expect(placesOfAll(replaceAll(OUT, 7, short, [3]))).toEqual({ n1: 5, n2: 5, n4: 5, n5: 5, n7: 5 });
+  });
+
+  test('go to the zone with the fewest holders of the group, whatever the nodes hold', () => {
+    // n1, n4 and n7 are in one zone, n2, n5 and n6 in another; n3 was alone.
+    const zones = { 1: 'a', 2: 'b', 4: 'a', 5: 'b', 6: 'b', 7: 'a' };
+    const changes = Object.fromEntries(Object.entries(zones).map(([number, zone]) => [number, { report: { zone } }]));
+    const map = replaceAll(without3(WIDE), 7, { ...GONE, ...changes }, [3]);
+    const inZoneA = map.groups.map(({ holders }) => holders.filter((id) => [1, 4, 7].map(node).includes(id)).length);
+    expect(inZoneA.every((count) => count === 2 || count === 3)).toBe(true);
+    expect(map.groups.every(({ holders }) => !holders.includes(node(3)))).toBe(true);
+  });
+
+  test('come to the same nodes whether groups are planned at once or one after the other', () => {
+    let map = without3(WIDE);
+    for (const { id } of WIDE.groups) {
+      const command = plan(map, id, 7, GONE, [3]);
+      if (command !== undefined) map = applyAll(map, [command]);
+    }
+    expect(map.groups.map(({ holders }) => holders)).toEqual(
+      replaceAll(without3(WIDE), 7, GONE, [3]).groups.map(({ holders }) => holders),
+    );
+  });
+});
+
+describe('below the cluster version that counts positions', () => {
+  test('a spare that has begun to replace a node takes its other positions, and none of another node', () => {
+    const begun = applyAll(OUT, [{ type: 'replace-holder', group: 0, epoch: 2, holder: node(3), by: node(7) }]);
+    expect(plan(begun, 1, 7, GONE, [3], 0, 1)).toEqual(replaced(1, 7));
+
+    const ended = applyAll(begun, [{ type: 'replace-holder', group: 1, epoch: 2, holder: node(3), by: node(7) }]);
+    const isolated = applyAll(ended, [{ type: 'remove', group: 1, epoch: 2, member: incarnationOf(4) }]);
+    expect(plan(isolated, 1, 7, { ...GONE, 4: { incarnation: 0 } }, [3, 4], 0, 1)).toEqual(replaced(1, 6, 4, 3));
+    expect(plan(isolated, 1, 5, { ...GONE, 4: { incarnation: 0 } }, [3, 4], 0, 1)).toBeUndefined();
+  });
+
+  test('a spare replaces only one of two missing nodes, although all groups are planned together', () => {
+    let map = applyAll(
+      OUT,
+      OUT.groups.map(({ id }) => ({ type: 'remove', group: id, epoch: 2, member: incarnationOf(4) }) as const),
+    );
+    const gone = { 3: silentFor(MINUTES_10), 4: silentFor(MINUTES_10) };
+    for (let rounds = 0; rounds < 2; rounds++) {
+      map = applyAll(
+        map,
+        map.groups.flatMap(({ id }) => plan(map, id, 7, gone, [], MINUTES_10, 1) ?? []),
+      );
+    }
+    const takenBy = (number: number) =>
+      MAP.groups.map(({ id, holders }) => holders[groupOf(map, id).holders.indexOf(node(number))]);
+    expect(takenBy(6)).toEqual(MAP.groups.map(() => node(3)));
+  });
+
+  test('a spare that has replaced a node holds each of its positions once', () => {
+    let map = OUT;
+    for (const { id } of MAP.groups) {
+      const command = plan(map, id, 7, GONE, [3], 0, 1);
+      if (command !== undefined) map = applyMapCommand(map, command, 40 + id);
+    }
+    const positionsOf = ({ groups }: ClusterMap, number: number): readonly number[] =>
+      groups.map(({ holders }) => holders.indexOf(node(number)));
+    expect(positionsOf(map, 6)).toEqual(positionsOf(MAP, 3));
+    expect(positionsOf(map, 6).toSorted()).toEqual([0, 1, 2, 3, 4]);
+    expect(positionsOf(map, 7)).toEqual([-1, -1, -1, -1, -1]);
+  });
+
+  test('a node that holds positions gets no more', () => {
+    expect(plan(without3(WIDE), 2, 7, GONE, [3], 0, 1)).toBeUndefined();
+  });
+});

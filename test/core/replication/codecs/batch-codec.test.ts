@@ -1,0 +1,113 @@
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { ByteReader, MalformedBytes } from '../../../../src/base/byte-reader.js';
+import { ByteWriter } from '../../../../src/base/byte-writer.js';
+import { decodeMessageBatch, encodeMessageBatch } from '../../../../src/core/replication/codecs/batch-codec.js';
+import { dataMessageBytes, readDataMessage } from '../../../../src/core/replication/codecs/message-codec.js';
+import type { Append, AppendReply, DataMessage } from '../../../../src/core/replication/messages.js';
+import { ANY_DATA_MESSAGE, DATA_MESSAGES } from '../../../support/data-message-arbitraries.js';
+
+function encode(messages: readonly DataMessage[], joinsPartitions = true): Uint8Array {
+  const writer = new ByteWriter();
+  encodeMessageBatch(writer, messages, joinsPartitions);
+  return writer.finish();
+}
+
+function decode(bytes: Uint8Array): readonly DataMessage[] {
+  const reader = new ByteReader(bytes);
+  const messages = decodeMessageBatch(reader);
+  reader.end();
+  return messages;
+}
+
+/** Generates the messages of steady replication. */
+function append(group: number, epoch: number, prevIndex: number): Append {
+  const entries = [{ index: prevIndex + 1, epoch, bytes: Uint8Array.of(99) }];
+  const shardPosition = { group, position: 1, epoch, joinIndex: 0 };
+  return {
+    type: 'append',
+    ...shardPosition,
+    prevIndex,
+    prevEpoch: epoch,
+    commitIndex: prevIndex,
+    entries,
+    askedBytes: 0,
+  };
+}
+
+function answer(group: number, epoch: number, index: number): AppendReply {
+  const shardPosition = { group, position: 1, epoch, joinIndex: 0 };
+  const memory = { freeBytes: Number.MAX_SAFE_INTEGER, pressure: 'none' } as const;
+  return { type: 'append-reply', ...shardPosition, status: 'matched', index, appliedIndex: index - 1, ...memory };
+}
+
+const small = fc.integer({ min: 1, max: 300 });
+/** Varies one field at a time, because fully random messages rarely resemble usual ones. */
+const nearlyUsual = fc.oneof(
+  fc
+    .tuple(small, small, small, fc.constantFrom('joinIndex', 'askedBytes', 'prevEpoch', 'durableIndex'), fc.nat(1))
+    .map(([group, epoch, index, field, value]): DataMessage => ({ ...append(group, epoch, index), [field]: value })),
+  fc.tuple(small, small, small).map(([group, epoch, index]): DataMessage => {
+    return { ...append(group, epoch, index), entries: append(group, epoch - 1, index).entries };
+  }),
+  fc
+    .tuple(
+      small,
+      fc.constantFrom<Partial<AppendReply>>(
+        {},
+        { joinIndex: 1 },
+        { status: 'gap' },
+        { flushedIndex: 0 },
+        { freeBytes: 0 },
+      ),
+    )
+    .map(([number, other]): DataMessage => ({ ...answer(number, number + 1, number + 2), ...other })),
+);
+const someBatch = fc.array(
+  fc.oneof(nearlyUsual, DATA_MESSAGES.append, DATA_MESSAGES['append-reply'], ANY_DATA_MESSAGE),
+  { maxLength: 12 },
+);
+
+describe.each([true, false])('partitions merged: %s', (joinsPartitions) => {
+  test('messages round-trip in order, within the estimated size', () => {
+    fc.assert(
+      fc.property(someBatch, (messages) => {
+        const bytes = encode(messages, joinsPartitions);
+        expect(decode(bytes)).toEqual(messages);
+        expect(bytes.length).toBeLessThanOrEqual(messages.reduce((sum, message) => sum + dataMessageBytes(message), 1));
+      }),
+    );
+  });
+
+  test('a truncated batch is refused', () => {
+    fc.assert(
+      fc.property(someBatch, fc.nat(), (messages, draw) => {
+        const bytes = encode(messages, joinsPartitions);
+        expect(() => decode(bytes.subarray(0, draw % bytes.length))).toThrow(MalformedBytes);
+      }),
+    );
+  });
+});
+
+test('the Appends of all partitions are one message, and the replies another; each part has its epoch and index (I33)', () => {
+  const turn = [answer(3, 7, 20), answer(4, 2, 90), append(5, 8, 30), append(6, 1, 40)];
+  const answers = [28, 2, ...[0, 3, 1, 7, 20, 19], ...[0, 4, 1, 2, 90, 89]];
+  const appends = [27, 2, ...[0, 5, 1, 8, 30, 30, 1, 1, 99], ...[0, 6, 1, 1, 40, 40, 1, 1, 99]];
+  expect([...encode(turn)]).toEqual([4, ...answers, ...appends]);
+});
+
+test('in a cluster of an earlier version, messages are sent singly, as earlier releases read them', () => {
+  const turn = [answer(3, 7, 20), append(5, 8, 30), append(6, 1, 40)];
+  const reader = new ByteReader(encode(turn, false));
+  expect(Array.from({ length: reader.varint() }, () => readDataMessage(reader))).toEqual(turn);
+  reader.end();
+});
+
+test.each([
+  ['more parts than the turn has', [1, 28, 2, ...[0, 3, 1, 7, 20, 19], ...[0, 4, 1, 2, 90, 89]]],
+  ['a mark that nobody knows', [1, 28, 1, ...[8, 3, 1, 7, 20, 19]]],
+  ['an Append with the mark of an answer', [1, 27, 1, ...[4, 5, 1, 8, 30, 30, 0]]],
+  ['more entries than bytes', [1, 27, 1, ...[0, 5, 1, 8, 30, 30, 255, 255, 255, 127]]],
+])('%s: refused', (_, bytes) => {
+  expect(() => decode(Uint8Array.from(bytes))).toThrow(MalformedBytes);
+});

@@ -1,0 +1,77 @@
+import { expect, test } from 'vitest';
+import { NodeMemory, type MemoryUser } from '../../../../src/core/replication/memory/node-memory.js';
+import { KeptSums } from '../../../../src/core/replication/resync/kept-sums.js';
+import type { EvictionPolicy } from '../../../../src/core/store/reclaim/eviction-policy.js';
+import { STANDARD_LAYOUT } from '../../../../src/core/store/segments/layout.js';
+import { SlabPool } from '../../../../src/core/store/segments/slab-pool.js';
+
+const MIB = 1024 * 1024;
+
+/** Creates a full node that leads nothing which it could evict, and holds parity of these sizes for three groups. */
+function full(policy: EvictionPolicy, ...parityMib: readonly number[]): NodeMemory {
+  const memory = new NodeMemory(
+    new SlabPool(),
+    { maxBytes: 32 * MIB, policy },
+    { k: 2, m: 1, layout: STANDARD_LAYOUT },
+  );
+  for (const mib of parityMib) memory.join(user(mib * MIB));
+  memory.onReclaim(false);
+  return memory;
+}
+
+// Parity is allocated from the pool. Without parity, the test allocates the same amount separately.
+const user = (bytes: number): MemoryUser => ({
+  sums: new KeptSums(() => ({ heldBytes: bytes, promisedBytes: 0 })),
+  parityBytes: bytes,
+});
+
+test.each(['lru', 'ttl'] as const)(
+  'with %s, a full node asks the primaries with the most parity on it to evict, and the others wait',
+  (policy) => {
+    const memory = full(policy, 20, 11, 1);
+    expect(memory.pressure).toBe('full');
+    expect(memory.pressureFor(20 * MIB, true)).toBe('full');
+    expect(memory.pressureFor(11 * MIB, true)).toBe('full');
+    expect(memory.pressureFor(MIB, true)).toBe('relieving');
+    // Their evictions would not free a shard.
+    expect(memory.pressureFor(20 * MIB, false)).toBe('relieving');
+  },
+);
+
+test('a full node notifies all primaries when those that it asked do not free memory', () => {
+  const memory = full('lru', 31, 1);
+  memory.onCalled(true);
+  expect(memory.pressureFor(MIB, false)).toBe('relieving');
+  memory.onCalled(false);
+  expect(memory.pressureFor(MIB, false)).toBe('full');
+  memory.onEase();
+  memory.onReclaim(false);
+  expect(memory.pressureFor(MIB, false)).toBe('relieving');
+});
+
+test('without an eviction policy, a full node refuses writes of all primaries', () => {
+  expect(full('noeviction', 31, 1).pressureFor(MIB, false)).toBe('full');
+});
+
+test('with lru, a node that is low on memory asks primaries with much older values than its own to evict', () => {
+  const reported = (policy: EvictionPolicy, coldestAt: number): string => {
+    const memory = full(policy, 20, 11, 1);
+    memory.onReclaim(true);
+    memory.pool.openings = 1_000;
+    memory.evictedAt = 500;
+    return memory.pressureFor(MIB, false, coldestAt);
+  };
+  expect(reported('lru', 100)).toBe('full');
+  expect(reported('lru', 450)).toBe('relieving');
+  expect(reported('noeviction', 100)).toBe('relieving');
+});
+
+test('a reset to a limit that is too low for the shard positions leaves memory for values', () => {
+  const rules = { maxBytes: Infinity, policy: 'lru' as const, ceilingBytes: Infinity };
+  const shape = { k: 2, m: 1, layout: STANDARD_LAYOUT, shardCounts: { data: 8, parity: 4 } };
+  const memory = new NodeMemory(new SlabPool(), rules, shape);
+  rules.maxBytes = 16 * MIB;
+  memory.followLimit();
+  memory.join(user(4 * MIB));
+  expect(memory.isShort).toBe(false);
+});

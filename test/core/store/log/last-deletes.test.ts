@@ -1,0 +1,33 @@
+import { expect, test } from 'vitest';
+import { LastDeletes, withLastDeletes } from '../../../../src/core/store/log/last-deletes.js';
+import { ALWAYS, type KeyRequest } from '../../../../src/core/store/requests.js';
+import { MapStore } from '../../../oracle/map-store.js';
+
+const deletion = (key: string) => ({ type: 'delete', key: Buffer.from(key), condition: ALWAYS }) as const;
+
+function deletesOf(keys: readonly string[]): LastDeletes {
+  return new LastDeletes(withLastDeletes(keys.map(deletion)).lastDeletes ?? new Uint8Array());
+}
+
+test('only plain deletes at the end are taken out', () => {
+  const others: KeyRequest[] = [deletion('a'), { ...deletion('b'), returnOld: true }];
+  expect(withLastDeletes(others)).toEqual({ requests: others });
+  expect(withLastDeletes([...others, deletion('c')])).toEqual({
+    requests: others,
+    lastDeletes: Uint8Array.of(1, 0x63),
+  });
+});
+
+test('every remaining key is recognized, whatever its length', () => {
+  const keys = [1, 2, 127, 128, 129, 1_000, 3].map((length) => 'k'.repeat(length));
+  const deletes = deletesOf(keys);
+  expect(deletes.execute(new MapStore(), 1)).toBe(true);
+  expect(keys.slice(1).filter((key) => !deletes.mayHave(Buffer.from(key)))).toEqual([]);
+  expect(deletes.execute(new MapStore(), keys.length - 1)).toBe(false);
+});
+
+test('there are few false positives among 200,000 keys', () => {
+  const deletes = deletesOf(Array.from({ length: 200_000 }, (_, i) => `bull:mail:${i}`));
+  const others = Array.from({ length: 10_000 }, (_, i) => Buffer.from(`session:${i}`));
+  expect(others.filter((key) => deletes.mayHave(key)).length).toBeLessThan(200);
+});

@@ -1,0 +1,20 @@
+import { expect, test } from 'vitest';
+import { Prng } from '../../../../src/base/prng.js';
+import { DATABASES, keyIn } from '../../../../src/core/store/databases.js';
+import { countExpiring } from '../../../../src/core/store/segments/expiring-keys.js';
+import { bytes, patterned, smallStore } from '../store-fixture.js';
+
+test('the counts follow overwrites, deletes and cleaning in each database', () => {
+  const store = smallStore();
+  const random = new Prng(1);
+  const model = Array.from({ length: DATABASES }, () => new Set<string>());
+  for (let version = 1; version < 5_000; version++) {
+    const [database, name, action] = [3 * random.below(3), `key${random.below(60)}`, random.below(3)];
+    const key = keyIn(database, bytes(name));
+    if (action === 0) store.delete(key, 0);
+    else store.set(key, patterned(version % 100 === 0 ? 30_000 : 100, version), version, 0, action === 1 ? 0 : 1e12);
+    if (action === 2) model[database]?.add(name);
+    else model[database]?.delete(name);
+    if (version % 37 === 0) expect(countExpiring(store)).toEqual(model.map(({ size }) => size));
+  }
+});

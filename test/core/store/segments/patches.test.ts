@@ -1,0 +1,159 @@
+/** Tests partial overwrites of large strings against a plain array. */
+import { expect, test } from 'vitest';
+import { bytesEqual, EMPTY_BYTES } from '../../../../src/base/bytes.js';
+import { Prng } from '../../../../src/base/prng.js';
+import { KvDecisions } from '../../../../src/core/store/kv-decisions.js';
+import { overwritten } from '../../../../src/core/store/operations/append.js';
+import { costOfPatches } from '../../../../src/core/store/operations/patch-cost.js';
+import { recordsNeeded } from '../../../../src/core/store/records-needed.js';
+import type { GetRequest } from '../../../../src/core/store/requests.js';
+import { offsetOf, segmentOf, STANDARD_LAYOUT } from '../../../../src/core/store/segments/layout.js';
+import type { SegmentStore } from '../../../../src/core/store/segments/segment-store.js';
+import type { SegmentStoreOptions } from '../../../../src/core/store/segments/store-options.js';
+import { decisionStateOf, restoreDecisionState } from '../../../../src/core/store/snapshot/decision-state.js';
+import { bytes, Mirror, patterned, smallStore } from '../store-fixture.js';
+
+const MIB = 2 ** 20;
+const key = bytes('k');
+const patch = (offset: number, value: Uint8Array = bytes('x')) => ({ type: 'overwrite', key, offset, value }) as const;
+const rangeOf = (first: number, last: number): GetRequest => ({ type: 'get', key, range: { first, last } });
+
+function setUp(options: Partial<SegmentStoreOptions> = { layout: STANDARD_LAYOUT }): [SegmentStore, KvDecisions] {
+  const store = smallStore(options);
+  store.cap.knowsCollections = store.cap.hasLargeElements = true;
+  let version = 0;
+  return [store, new KvDecisions({ segments: () => store, nextVersion: () => ++version })];
+}
+
+function read(keys: KvDecisions, request: GetRequest = { type: 'get', key }): Uint8Array {
+  const reply = keys.read(request, 0);
+  return (reply.type === 'get' && reply.value) || EMPTY_BYTES;
+}
+
+test.each([1, 2, 3, 4])('random patches match an array, stay within their cost and leave nothing (seed %i)', (seed) => {
+  const random = new Prng(seed);
+  const [store, keys] = setUp({ intercept: (partition) => new Mirror(partition) });
+  let model: Uint8Array = EMPTY_BYTES;
+  for (let step = 0; step < 600; step++) {
+    if (step % 60 === 30)
+      keys.put(key, (model = patterned(random.below(random.chance(1, 3) ? 600 : 40_000), step)), 9e9);
+    const request = patch(
+      random.below(model.length + 900),
+      patterned(random.chance(1, 2) ? 1 : random.between(2, 700), step),
+    );
+    const cost = costOfPatches(store, [request]);
+    const [written, live] = [store.recentBytes, store.partition.table.liveBytes];
+    model = overwritten(model, request.offset, request.value);
+    expect(keys.write(request)).toMatchObject({ valueBytes: model.length });
+    if (cost.others.length === 0) {
+      expect(store.recentBytes - written).toBeLessThanOrEqual(cost.bytes);
+      expect(store.partition.table.liveBytes - live).toBeLessThanOrEqual(cost.growth);
+    }
+    const first = random.below(model.length);
+    expect(bytesEqual(read(keys, rangeOf(first, first + 299)), model.subarray(first, first + 300))).toBe(true);
+    expect(bytesEqual(read(keys), model)).toBe(true);
+  }
+  expect(store.values.expiringBytes).toBe(store.partition.table.liveBytes);
+  expect(store.partition.headless.count).toBe(0);
+  store.delete(key, 0);
+  expect(store.partition.table.liveBytes).toBe(0);
+});
+
+test('a byte of a 16 MiB string rewrites one fragment at first, and then one page', () => {
+  const [store, keys] = setUp();
+  keys.put(key, new Uint8Array(16 * MIB), Infinity);
+  for (const maximum of [260 * 1024, 5 * 1024]) {
+    store.recentBytes = 0;
+    keys.write(patch(9 * MIB));
+    expect(store.recentBytes).toBeLessThan(maximum);
+  }
+});
+
+test('before cluster version 9 the whole string is rewritten', () => {
+  const [store, keys] = setUp();
+  store.cap.hasLargeElements = false;
+  keys.write(patch(MIB));
+  expect(store.recentBytes).toBeGreaterThan(MIB);
+});
+
+test('an append rewrites the whole string before cluster version 10, and then one page', () => {
+  const [store, keys] = setUp();
+  keys.put(key, new Uint8Array(MIB), Infinity);
+  const written = [false, true, true].map((patchesAppends) => {
+    store.cap.patchesAppends = patchesAppends;
+    store.recentBytes = 0;
+    expect(keys.write({ type: 'append', key, value: bytes('x') }).type).toBe('append');
+    return store.recentBytes;
+  });
+  expect(written[0]).toBeGreaterThan(MIB);
+  expect(written[2]).toBeLessThan(5 * 1024);
+  expect(bytesEqual(read(keys, rangeOf(MIB - 1, -1)), bytes('\0xxx'))).toBe(true);
+});
+
+test('patched appends stay in force across a snapshot', () => {
+  const [[store], [restored]] = [setUp(), setUp()];
+  store.cap.hasSmallRecords = store.cap.patchesAppends = true;
+  restoreDecisionState(restored, decisionStateOf(store));
+  expect(restored.cap).toMatchObject({ hasSmallRecords: true, hasLargeElements: true, patchesAppends: true });
+});
+
+test('appends stay within their cost, and start anew when their string is evicted', () => {
+  const [store, keys] = setUp({ maxBytes: 200_000, policy: 'lru' });
+  store.cap.patchesAppends = true;
+  let model: Uint8Array = EMPTY_BYTES;
+  let evictions = 0;
+  for (let step = 0; step < 600; step++) {
+    const request = { type: 'append', key, value: patterned(900 + step, step) } as const;
+    const cost = costOfPatches(store, [request]);
+    const written = store.recentBytes;
+    const reply = keys.write(request);
+    if (reply.type !== 'append') continue;
+    const isEvicted = model.length > 0 && reply.valueBytes === request.value.length;
+    if (isEvicted) evictions++;
+    else if (cost.others.length === 0) expect(store.recentBytes - written).toBeLessThanOrEqual(cost.bytes);
+    model = isEvicted ? request.value : overwritten(model, model.length, request.value);
+    expect(bytesEqual(read(keys), model)).toBe(true);
+  }
+  expect(evictions).toBeGreaterThan(0);
+});
+
+test('a transaction that would divide too many fragments is refused without effect', () => {
+  const [, keys] = setUp();
+  const version = keys.put(key, new Uint8Array(24 * MIB), Infinity);
+  const requests = Array.from({ length: 96 }, (_, i) => patch((i * MIB) / 4));
+  expect(keys.write({ type: 'transaction', key, unchanged: [], requests })).toMatchObject({ code: 'VALUE_TOO_LARGE' });
+  expect(keys.find(key)?.version).toBe(version);
+});
+
+test.each(['noeviction', 'lru'] as const)(
+  'a string that outgrows the memory is never half written with %s',
+  (policy) => {
+    const [store, keys] = setUp({ maxBytes: 200_000, policy });
+    let model: Uint8Array = EMPTY_BYTES;
+    let setbacks = 0;
+    for (let step = 0; step < 300; step++) {
+      const request = patch(step * 1000, patterned(1000, step));
+      const isRefused = keys.write(request).type === 'rejected';
+      const expected = isRefused ? model : overwritten(model, request.offset, request.value);
+      model = read(keys);
+      const isEvicted = !bytesEqual(model, expected);
+      if (isEvicted) expect([policy, model.subarray(0, request.offset).some(Boolean)]).toEqual(['lru', false]);
+      if (isRefused || isEvicted) setbacks++;
+    }
+    expect(setbacks).toBeGreaterThan(0);
+    expect(store.partition.headless.count).toBe(0);
+  },
+);
+
+test('a damaged page is found by the requests that touch it, and its loss removes the string', () => {
+  const [store, keys] = setUp();
+  const { partition } = store;
+  partition.checksBytes = true;
+  keys.write(patch(MIB, patterned(MIB, 1)));
+  const page = partition.findFragment(key, partition.keyTag(key), store.values.largeValues, 300);
+  partition.table.get(segmentOf(page)).bytes.fill(7, offsetOf(page) + 100, offsetOf(page) + 104);
+  expect(recordsNeeded(store, rangeOf(-1, -1))).toEqual([]);
+  expect(recordsNeeded(store, patch(300 * 4096))).toContain(page);
+  store.lose([segmentOf(page)]);
+  expect(keys.find(key)).toBeUndefined();
+});

@@ -1,0 +1,92 @@
+/** Tests that the frames of a forwarding link round-trip. */
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { DcacheError } from '../../../../src/base/errors.js';
+import { LIMITS } from '../../../../src/base/limits.js';
+import { FRAME_HEADER_BYTES, LinkFault } from '../../../../src/net/link/frame.js';
+import { type Answer, hasBytes } from '../../../../src/net/protocols/forwarding/answer-codec.js';
+import {
+  answersIn,
+  FrameWriter,
+  KV_LINK_LIMITS,
+  requestsIn,
+  type AskedRequest,
+} from '../../../../src/net/protocols/forwarding/kv-frames.js';
+import { someAnswer, someAskedRequest } from './some-answers.js';
+
+function throughFrame(requests: readonly AskedRequest[]): AskedRequest[] {
+  const frames = new FrameWriter('requests');
+  for (const request of requests) frames.addRequest(request);
+  return requestsIn(frames.take().subarray(FRAME_HEADER_BYTES));
+}
+
+test('requests of all kinds come out of a frame as they went in', () => {
+  fc.assert(
+    fc.property(fc.array(someAskedRequest, { maxLength: 5 }), (requests) => {
+      expect(throughFrame(requests)).toEqual(requests);
+    }),
+  );
+});
+
+test('answers of all kinds, errors included, come out of a frame as they went in', () => {
+  fc.assert(
+    fc.property(fc.array(someAnswer, { maxLength: 5 }), (answers) => {
+      const frames = new FrameWriter('answers');
+      answers.forEach((answer, place) => frames.addAnswer(place + 1, answer));
+      const read = answersIn(frames.take().subarray(FRAME_HEADER_BYTES));
+      expect(read).toEqual(answers.map((answer, place) => ({ id: place + 1, answer })));
+    }),
+  );
+});
+
+test('an answer that holds bytes says so, or the memory under them would be used again', () => {
+  const holdsBytes = (part: unknown): boolean =>
+    part instanceof Uint8Array || (typeof part === 'object' && part !== null && Object.values(part).some(holdsBytes));
+  fc.assert(fc.property(someAnswer, (answer) => hasBytes(answer) || !holdsBytes(answer)));
+});
+
+test('an error brings its code and message', () => {
+  const frames = new FrameWriter('answers');
+  const error = new DcacheError('STORE_FULL', 'the memory cap is reached: größer');
+  frames.addAnswer(7, { type: 'failed', error });
+  const [read] = answersIn(frames.take().subarray(FRAME_HEADER_BYTES));
+  expect(read?.answer.type === 'failed' && [read.answer.error.code, read.answer.error.message]).toEqual([
+    error.code,
+    error.message,
+  ]);
+});
+
+test('one writer makes frame after frame, and none changes an earlier one', () => {
+  const frames = new FrameWriter('answers');
+  const values = [10, 100_000, 20, 3_000].map((bytes, place) => new Uint8Array(bytes).fill(place));
+  const made = values.map((value) => {
+    frames.addAnswer(1, { type: 'get', value, version: 1 });
+    return frames.take();
+  });
+  const read = made.map((frame) => answersIn(frame.subarray(FRAME_HEADER_BYTES))[0]?.answer);
+  expect(read).toEqual(values.map((value): Answer => ({ type: 'get', value, version: 1 })));
+});
+
+test('the largest requests and answers that go over a link fit a frame that has nearly been full', () => {
+  const key = new Uint8Array(LIMITS.maxKeyBytes);
+  const value = new Uint8Array(LIMITS.largeValueBytes);
+  const frames = new FrameWriter('answers');
+  frames.addAnswer(1, { type: 'get', value: value.subarray(40), version: 1 });
+  expect(frames.isFull).toBe(false);
+  const entry = { key: new Uint8Array(100), value: new Uint8Array(0), version: Number.MAX_SAFE_INTEGER, ttlMs: 1e12 };
+  const entries = Array.from({ length: LIMITS.maxScanPage }, () => entry);
+  frames.addAnswer(2, { type: 'scan', entries: [{ ...entry, key }, ...entries], cursor: key });
+  expect(frames.isFull).toBe(true);
+  expect(frames.take().length).toBeLessThanOrEqual(KV_LINK_LIMITS.maxPayloadBytes);
+});
+
+describe('a frame that no node would have written', () => {
+  test.each<[string, number[]]>([
+    ['an unknown kind', [1, 5, 99, 0]],
+    ['unknown flags', [1, 5, 2, 128, 1, 1, 1, 1]],
+    ['bytes behind its end', [0, 0, 0, 0, 0, 0, 0, 1]],
+    ['no end', [1, 5, 1, 1, 7]],
+  ])('is a fault: %s', (_, bytes) => {
+    expect(() => requestsIn(Uint8Array.from(bytes))).toThrow(LinkFault);
+  });
+});

@@ -1,0 +1,136 @@
+/** Tests Pub/Sub between nodes over their real client ports. */
+import { afterEach, expect, test } from 'vitest';
+import { NULL_LOGGER } from '../../../../src/base/log.js';
+import { ClientServer } from '../../../../src/net/grpc/client-server.js';
+import type { Message, Subject, Subscriber } from '../../../../src/net/protocols/pubsub/channels.js';
+import type { PubSub } from '../../../../src/net/protocols/pubsub/pubsub.js';
+import type { Topology } from '../../../../src/service/topology.js';
+import { FakeCache, NO_ADMIN } from '../../../support/fake-cache.js';
+import { newPubSub } from '../../../support/fake-pubsub.js';
+import { freePorts } from '../../../support/free-ports.js';
+import { raftTopology } from '../../../support/topology.js';
+import { waitFor } from '../../../support/wait-for.js';
+
+const CLUSTER = 'c'.repeat(32);
+const CHANNEL = Buffer.from('news');
+const refuse = (): Promise<never> => Promise.reject(new Error('nobody asks'));
+
+const nodes = new Set<FakeNode>();
+afterEach(async () => {
+  await Promise.all([...nodes].map((node) => node.stop()));
+});
+
+class FakeNode {
+  readonly pubSub: PubSub;
+  private readonly address: string;
+  private readonly server: ClientServer;
+
+  constructor(address: string, topology: () => Topology) {
+    this.address = address;
+    const { service } = new FakeCache(refuse, topology());
+    this.pubSub = newPubSub(service.topology, address);
+    this.server = new ClientServer(...([service, NO_ADMIN, NULL_LOGGER, undefined, undefined, this.pubSub] as const));
+    nodes.add(this);
+  }
+
+  async start(): Promise<this> {
+    await this.server.listen(this.address);
+    return this;
+  }
+
+  async stop(): Promise<void> {
+    nodes.delete(this);
+    this.pubSub.close();
+    await this.server.close(0);
+  }
+}
+
+class Received implements Subscriber {
+  readonly texts: string[] = [];
+
+  onMessage({ data }: Message, pattern: Uint8Array | undefined): void {
+    this.texts.push(
+      `${pattern === undefined ? '' : `${Buffer.from(pattern).toString()}: `}${Buffer.from(data).toString()}`,
+    );
+  }
+}
+
+async function cluster(count: number): Promise<{ readonly start: (i: number) => Promise<FakeNode> }> {
+  const addresses = (await freePorts(count)).map((port) => `127.0.0.1:${port}`);
+  const topology = (): Topology => ({ ...raftTopology(addresses), clusterId: CLUSTER });
+  return { start: (i) => new FakeNode(addresses[i] ?? '', topology).start() };
+}
+
+const publish = (node: FakeNode, text: string, isSharded = false): Promise<number> =>
+  node.pubSub.publish(isSharded, CHANNEL, Buffer.from(text));
+
+async function listen(node: FakeNode, subject: Subject = 'channel', name = CHANNEL): Promise<Received> {
+  const received = new Received();
+  await node.pubSub.subscribe(subject, [name], received);
+  return received;
+}
+
+test('a subscriber at any node receives what is published at any other, in order, and is counted', async () => {
+  const { start } = await cluster(3);
+  const [a, b, c] = [await start(0), await start(1), await start(2)];
+  const named = await listen(b);
+  const byPattern = await listen(c, 'pattern', Buffer.from('n*'));
+  const sharded = await listen(a, 'shard');
+  const counts = await Promise.all(Array.from({ length: 500 }, (_, i) => publish(a, String(i))));
+  expect(counts).toEqual(counts.map(() => 2));
+  expect(named.texts).toEqual(counts.map((_, i) => String(i)));
+  expect(byPattern.texts).toEqual(counts.map((_, i) => `n*: ${i}`));
+  expect(await publish(b, 'for the shard', true)).toBe(1);
+  expect(sharded.texts).toEqual(['for the shard']);
+  expect(await c.pubSub.count('channel', [CHANNEL, Buffer.from('other')])).toEqual([1, 0]);
+  expect((await a.pubSub.names('pattern')).map(String)).toEqual([String(Uint8Array.from(Buffer.from('n*')))]);
+});
+
+test('a confirmed subscriber misses nothing, even at a node that has just returned', async () => {
+  const { start } = await cluster(2);
+  const a = await start(0);
+  // The node is down, and the publisher does not wait for it.
+  expect(await publish(a, 'before')).toBe(0);
+  for (let round = 0; round < 5; round++) {
+    const b = await start(1);
+    const received = await listen(b);
+    expect(await publish(a, `round ${round}`)).toBe(1);
+    expect(received.texts).toEqual([`round ${round}`]);
+    await b.stop();
+  }
+});
+
+test('other subscribers receive everything while a node dies', async () => {
+  const { start } = await cluster(3);
+  const [a, b, c] = [await start(0), await start(1), await start(2)];
+  const received = await listen(b);
+  await listen(c);
+  const counts: Promise<number>[] = [];
+  for (let i = 0; i < 300; i++) {
+    counts.push(publish(a, String(i)));
+    if (i === 100) void c.stop();
+    if (i % 10 === 0) await new Promise((resolve) => setImmediate(resolve));
+  }
+  await Promise.all(counts);
+  await waitFor('all have arrived', () => received.texts.length === 300);
+  expect(received.texts).toEqual(counts.map((_, i) => String(i)));
+});
+
+test('a client that has unsubscribed receives nothing more', async () => {
+  const { start } = await cluster(2);
+  const [a, b] = [await start(0), await start(1)];
+  const received = await listen(b);
+  await publish(a, '1');
+  b.pubSub.unsubscribe('channel', [CHANNEL], received);
+  expect(await publish(a, '2')).toBe(0);
+  expect(received.texts).toEqual(['1']);
+});
+
+test('a message of many megabytes arrives whole', async () => {
+  const { start } = await cluster(2);
+  const [a, b] = [await start(0), await start(1)];
+  let bytes = 0;
+  await b.pubSub.subscribe('channel', [CHANNEL], { onMessage: ({ data }) => (bytes = data.length) });
+  expect(await a.pubSub.publish(false, CHANNEL, Buffer.alloc(40 * 1024 * 1024))).toBe(1);
+  expect(bytes).toBe(40 * 1024 * 1024);
+});

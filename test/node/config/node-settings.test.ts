@@ -1,0 +1,72 @@
+import { expect, test } from 'vitest';
+import { resolveConfig } from '../../../src/node/config/config.js';
+import { NO_LIMITS } from '../../../src/platform/system/machine-limits.js';
+import { nearRules } from '../../../src/service/near/near-holds.js';
+import { fakeSettings } from '../../support/fake-settings.js';
+
+const MIB = 1024 ** 2;
+
+test('a value of the cluster overrides the flag until it is reset', async () => {
+  const settings = fakeSettings(resolveConfig({ maxMemory: '64mb', eviction: 'allkeys-lru' }, 1));
+  const { memoryRules, compression } = settings;
+  await settings.change({ maxmemory: 'off', 'maxmemory-policy': 'VOLATILE-TTL', compression: 'yes' });
+  expect([memoryRules.maxBytes, memoryRules.policy, compression.isOn]).toEqual([Infinity, 'ttl', true]);
+  await settings.change({ maxmemory: '', 'maxmemory-policy': '', compression: '' });
+  expect([memoryRules.maxBytes, memoryRules.policy, compression.isOn]).toEqual([64 * MIB, 'lru', false]);
+});
+
+test.each([
+  ['maxmemory', '17gb', 'from 1mb to 16gb'],
+  ['maxmemory-policy', 'volatile-lfu', 'the nearest to volatile-lfu is volatile-lru'],
+  ['timeout', '-1', 'at least 0'],
+  ['min-replicas-to-write', '1', 'must be 0 in raft mode'],
+  ['pause-expiry', '5', 'yes or no'],
+  ['port', '1', 'not one of the settings'],
+])('%s %s is refused, and nothing changes', async (name, value, why) => {
+  const settings = fakeSettings();
+  await expect(settings.change({ compression: 'on', [name]: value })).rejects.toThrow(why);
+  expect(settings.overrides).toEqual({});
+});
+
+test('a pause of expiry keeps its start until it is ended', async () => {
+  const settings = fakeSettings();
+  settings.onRegistry([['config:pause-expiry', '5']]);
+  await settings.change({ 'pause-expiry': 'yes' });
+  expect(settings.pausedSinceMs).toBe(5);
+  await settings.change({ 'pause-expiry': 'no' });
+  expect([settings.pausedSinceMs, settings.overrides]).toEqual([undefined, {}]);
+});
+
+test('a limit beyond the cgroup is refused, and reduced if another node has accepted it', async () => {
+  const settings = fakeSettings(
+    resolveConfig({ mode: 'raft', nodes: 1 }, 1, { ...NO_LIMITS, memoryBytes: 1000 * MIB }),
+  );
+  await expect(settings.change({ maxmemory: '2gb' })).rejects.toThrow('at most 800mb');
+  settings.onRegistry([['config:maxmemory', String(2048 * MIB)]]);
+  expect(settings.memoryRules.maxBytes).toBe(800 * MIB);
+});
+
+test('a resync may exceed the flag after a reset, but only if a limit was set before', async () => {
+  const settings = fakeSettings(resolveConfig({ maxMemory: '64mb' }, 1));
+  await settings.change({ maxmemory: '' });
+  expect(settings.memoryRules.ceilingBytes).toBeUndefined();
+  await settings.change({ maxmemory: '1gb' });
+  await settings.change({ maxmemory: '' });
+  expect(settings.memoryRules.ceilingBytes).toBe(Infinity);
+});
+
+test('the table of client-side caches follows the limit', async () => {
+  const settings = fakeSettings();
+  const rules = nearRules(10, settings.memoryRules);
+  rules.pairsLeft--;
+  await settings.change({ maxmemory: '16mb' });
+  expect(rules.pairsLeft).toBe(nearRules(10, { maxBytes: 16 * MIB }).pairsLeft - 1);
+});
+
+test('workers share the limit, and report that of their machine', async () => {
+  const settings = fakeSettings(resolveConfig({ workers: 3, maxMemory: '1gb' }, 1));
+  expect(settings.values.maxmemory).toBe(String(1024 * MIB));
+  await settings.change({ maxmemory: '30gb' });
+  expect([settings.memoryRules.maxBytes, settings.values.maxmemory]).toEqual([10_240 * MIB, String(30_720 * MIB)]);
+  await expect(settings.change({ maxmemory: '20mb' })).rejects.toThrow('from 45mb to 48gb');
+});

@@ -1,0 +1,58 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import type { ClusterView } from '../../../src/core/cluster/view.js';
+import { KnownStarts } from '../../../src/node/monitoring/known-starts.js';
+import { recordingLogger } from '../../support/recording-logger.js';
+
+let folder: string;
+let starts: KnownStarts;
+
+beforeEach(() => {
+  vi.useFakeTimers();
+  folder = mkdtempSync(join(tmpdir(), 'dcache-starts-'));
+  starts = new KnownStarts(folder, recordingLogger());
+});
+afterEach(async () => {
+  starts.stop();
+  await starts.saved;
+  vi.useRealTimers();
+  rmSync(folder, { recursive: true });
+});
+
+const viewOf = (...missing: string[]): ClusterView =>
+  ({ nodeId: 'n1', members: ['n1', 'n2', 'n3'].map((nodeId) => ({ nodeId })), missing }) as unknown as ClusterView;
+
+test('the last start command of a peer is known after this node restarts', async () => {
+  starts.hear({ nodeId: 'n3', startCommand: 'dcache node start --id n3 --data-dir /a' });
+  starts.hear({ nodeId: 'n3', startCommand: 'dcache node start --id n3 --data-dir /b' });
+  await starts.saved;
+  const again = new KnownStarts(folder, recordingLogger());
+  expect(again.commandOf('n3')).toBe('dcache node start --id n3 --data-dir /b');
+  expect(again.commandOf('n2')).toBe('');
+});
+
+test('a node of an earlier release reports none, and a corrupt file is ignored', () => {
+  starts.hear({ nodeId: 'n3', startCommand: '' });
+  expect(starts.commandOf('n3')).toBe('');
+  writeFileSync(join(folder, 'start-commands.json'), '{"n3": "dca');
+  expect(new KnownStarts(folder, recordingLogger()).commandOf('n3')).toBe('');
+});
+
+test('each other node is asked until it answers, and again when it has been away', () => {
+  const asked: string[] = [];
+  starts.onView(viewOf('n3'));
+  starts.start(({ nodeId }) => Promise.resolve(void asked.push(nodeId)));
+  vi.advanceTimersByTime(4_000);
+  expect(asked).toEqual(['n2', 'n2']);
+  starts.hear({ nodeId: 'n2', startCommand: 'x' });
+  starts.onView(viewOf());
+  vi.advanceTimersByTime(2_000);
+  expect(asked).toEqual(['n2', 'n2', 'n3']);
+  starts.hear({ nodeId: 'n3', startCommand: 'y' });
+  starts.onView(viewOf('n2'));
+  starts.onView(viewOf());
+  vi.advanceTimersByTime(2_000);
+  expect(asked.slice(3)).toEqual(['n2']);
+});

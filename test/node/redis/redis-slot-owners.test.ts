@@ -1,0 +1,50 @@
+/** Tests the slot ownership that every request on the Redis Cluster port looks up. */
+import { expect, test } from 'vitest';
+import type { NodeId } from '../../../src/base/ids.js';
+import type { ClusterView } from '../../../src/core/cluster/view.js';
+import { SlotOwnersOfNode } from '../../../src/node/redis/redis-slot-owners.js';
+import { newMap } from '../../core/cluster/some-maps.js';
+import { CLUSTER, member } from '../../core/cluster/some-members.js';
+
+const VIEW: ClusterView = {
+  nodeId: 'n1' as NodeId,
+  raftId: 1,
+  clusterId: CLUSTER,
+  role: 'follower',
+  term: 5,
+  leader: 2,
+  members: [member(1), member(2), member(3)],
+  voters: [1, 2, 3],
+  size: 3,
+  needed: 2,
+  up: 3,
+  missing: [],
+  clusterVersion: 3,
+  heldBackBy: [],
+  redisClusterAddresses: [1, 2, 3].map((number) => ({ nodeId: member(number).nodeId, address: `h${number}:7601` })),
+};
+
+const inRaftMode = (currentView: ClusterView | undefined): SlotOwnersOfNode =>
+  new SlotOwnersOfNode('n1', 'h1:7601', { currentView, map: undefined, appliedIndex: 0 });
+
+test('in ecc mode each partition belongs to its primary, which is computed once per map', () => {
+  const known = { currentView: VIEW, map: newMap(2, 1), appliedIndex: 7 };
+  const owners = new SlotOwnersOfNode('n1', 'h1:7601', known);
+  const { current } = owners;
+  expect(current.byPart.slice(0, 2).map(({ host }) => host)).toEqual(['h1', 'h2']);
+  expect(current.epoch).toBe(7);
+  known.appliedIndex = 8;
+  expect(owners.current).toBe(current);
+  known.map = { ...known.map };
+  expect(owners.current.epoch).toBe(8);
+});
+
+test('in raft mode all slots belong to the leader, as of its term', () => {
+  const { byPart, epoch } = inRaftMode(VIEW).current;
+  expect([byPart.map(({ host }) => host), epoch]).toEqual([['h2'], 5]);
+});
+
+test('before anything is known the node owns all itself', () => {
+  const { byPart, self } = inRaftMode(undefined).current;
+  expect(byPart).toEqual([self]);
+});

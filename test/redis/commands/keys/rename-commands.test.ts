@@ -1,0 +1,138 @@
+/**
+ * Tests RENAME, RENAMENX and COPY where they take several steps: for keys in different hash slots, and for large
+ * values.
+ */
+import { DcacheError } from '../../../../src/base/errors.js';
+import { FEATURE_VERSIONS } from '../../../../src/base/features.js';
+import type { User } from '../../../../src/core/cluster/users/users.js';
+import { isWrite, type KvReply, type KvRequest, type WriteRequest } from '../../../../src/core/store/requests.js';
+import { isScripted } from '../../../../src/core/store/scripts.js';
+import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
+import { encodeReplies } from '../../../../src/redis/scripts/program.js';
+import { Access } from '../../../../src/service/access.js';
+import { UNSTAGED_VERSION } from '../../../support/fake-cache.js';
+import { FakeRedisPort } from '../../../support/fake-redis-port.js';
+import { type RedisSocket, request } from '../../../support/redis-socket.js';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+
+let store: SegmentKvStore;
+let port: FakeRedisPort;
+let client: RedisSocket;
+let access: Access;
+/** Runs once, before the source is deleted. */
+let meanwhile: (() => void) | undefined;
+
+const set = (key: string, value: string): WriteRequest => ({
+  type: 'set',
+  key: Buffer.from(key),
+  value: Buffer.from(value),
+  lifetime: { type: 'forever' },
+  condition: { type: 'always' },
+  returnOld: false,
+});
+
+function deletesSource(request: KvRequest): boolean {
+  return request.type === 'transaction' && request.requests.length === 1 && request.requests[0]?.type === 'delete';
+}
+
+/** Whether the cache refuses every atomic step. */
+function answer(request: KvRequest): KvReply {
+  if (isScripted(request)) return { type: 'transaction', replies: [], encodedReply: encodeReplies('tooLarge') };
+  if (deletesSource(request)) {
+    const happens = meanwhile;
+    meanwhile = undefined;
+    happens?.();
+  }
+  return isWrite(request) ? store.apply(request) : store.read(request, 1_000);
+}
+
+beforeEach(async () => {
+  meanwhile = undefined;
+  store = new SegmentKvStore();
+  access = new Access();
+  store.advanceTime(1_000);
+  port = await FakeRedisPort.open((request) => Promise.resolve().then(() => answer(request)), access);
+  port.cache.clusterVersion = UNSTAGED_VERSION;
+  client = await port.connect();
+});
+afterEach(() => port.close());
+
+const values = (): Promise<string> => client.ask('MGET', 'a', 'b');
+
+test('the copy is there before the source goes', async () => {
+  await client.ask('SET', 'a', '1');
+  meanwhile = () => {
+    throw new DcacheError('OUTCOME_UNKNOWN', 'the node has died');
+  };
+  expect(await client.ask('RENAME', 'a', 'b')).toBe('-ERR outcome unknown: the node has died\r\n');
+  expect(await values()).toBe('*2\r\n$1\r\n1\r\n$1\r\n1\r\n');
+  expect(await client.ask('RENAME', 'a', 'b')).toBe('+OK\r\n');
+  expect(await values()).toBe('*2\r\n$-1\r\n$1\r\n1\r\n');
+});
+
+test.each(['RENAME', 'RENAMENX'])('%s copies again what has changed since it was copied', async (command) => {
+  await client.ask('SET', 'a', 'old');
+  meanwhile = () => store.apply(set('a', 'new'));
+  expect(await client.ask(command, 'a', 'b')).toBe(command === 'RENAME' ? '+OK\r\n' : ':1\r\n');
+  expect(await values()).toBe('*2\r\n$-1\r\n$3\r\nnew\r\n');
+});
+
+test('RENAMENX replaces nothing that another client has set', async () => {
+  await client.ask('SET', 'a', '1');
+  meanwhile = () => {
+    store.apply(set('a', '2'));
+    store.apply(set('b', 'theirs'));
+  };
+  expect(await client.ask('RENAMENX', 'a', 'b')).toBe(':0\r\n');
+  expect(await values()).toBe('*2\r\n$1\r\n2\r\n$6\r\ntheirs\r\n');
+});
+
+test('a hash goes with its time to live, whatever kind of value was there', async () => {
+  // Later versions swap the keys in a transaction (test/redis-clients/cross-partition.test.ts).
+  port.cache.clusterVersion = FEATURE_VERSIONS.crossPartition - 1;
+  await client.ask('HSET', 'a', 'f', '1');
+  await client.ask('PEXPIREAT', 'a', '5000000');
+  await client.ask('SET', 'b', 'text');
+  meanwhile = () =>
+    store.apply({ type: 'expire', key: Buffer.from('a'), lifetime: { type: 'until', atMs: 6_000_000 } });
+  expect(await client.ask('RENAMENX', 'a', 'b')).toBe(':0\r\n');
+  expect(await client.ask('RENAME', 'a', 'b')).toBe('+OK\r\n');
+  expect(await client.ask('HGETALL', 'b')).toBe('*2\r\n$1\r\nf\r\n$1\r\n1\r\n');
+  expect(await client.ask('PEXPIRETIME', 'b')).toBe(':6000000\r\n');
+  expect(await client.ask('EXISTS', 'a')).toBe(':0\r\n');
+});
+
+test('large strings are copied, and large hashes are refused where nodes cannot rename them in one step', async () => {
+  const large = 'v'.repeat(3_000_000);
+  await client.ask('SET', 'a', large);
+  expect(await client.ask('COPY', 'a', 'b')).toBe(':1\r\n');
+  expect(await client.ask('GET', 'b')).toBe(`$${large.length}\r\n${large}\r\n`);
+  for (const field of ['f', 'g']) await client.ask('HSET', 'h', field, large.slice(0, 700_000));
+  expect(await client.ask('RENAME', 'h', 'b')).toMatch(/^-ERR a collection of this size needs release 0\.3\.0/);
+  expect(await client.ask('STRLEN', 'b')).toBe(':3000000\r\n');
+  expect(await client.ask('DBSIZE')).toBe(':3\r\n');
+});
+
+test('what is sent behind it waits until it is done', async () => {
+  await client.ask('SET', 'a', '1');
+  client.send(Buffer.concat([request('RENAME', 'a', 'b'), request('STRLEN', 'b'), request('SET', 'a', '2')]));
+  expect([await client.reply(), await client.reply(), await client.reply()]).toEqual(['+OK\r\n', ':1\r\n', '+OK\r\n']);
+  expect(await values()).toBe('*2\r\n$1\r\n2\r\n$1\r\n1\r\n');
+});
+
+test('a user renames and copies keys of its own only', async () => {
+  const user: User = {
+    name: 'default',
+    role: 'write',
+    prefixes: [Buffer.from('a')],
+    passwords: [],
+    needsNoPassword: true,
+  };
+  await client.ask('SET', 'a', '1');
+  access.setUsers([user]);
+  for (const command of ['RENAME', 'RENAMENX', 'COPY']) {
+    expect(await client.ask(command, 'a', 'b')).toMatch(/^-NOPERM .*"b"/);
+    expect(await client.ask(command, 'b', 'a')).toMatch(/^-NOPERM .*"b"/);
+  }
+  expect(await client.ask('EXISTS', 'a')).toBe(':1\r\n');
+});

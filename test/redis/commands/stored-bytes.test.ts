@@ -1,0 +1,51 @@
+/** Tests how many bytes collections take, and how many a command writes. */
+import { expect, test, vi } from 'vitest';
+import { NO_CAP } from '../../../src/core/store/reclaim/memory-cap.js';
+import { CommandsOnAStore } from './commands-on-a-store.js';
+
+const element = (number: number): string => `${number}`.padStart(16, 'e');
+const score = (number: number): number => (number * 7_919) % 100_003;
+
+test.each<[string, number, (number: number) => string, ((number: number) => string)?]>([
+  ['LPUSH', 300, (i) => `lpush key ${element(i)}`],
+  ['RPOP', 250, (i) => `lpush key ${element(i)}`, () => 'rpop key'],
+  ['HSET', 450, (i) => `hset key ${i % 1_000} ${element(i)}`],
+  ['ZADD', 1_100, (i) => `zadd key ${score(i)} ${element(i)}`],
+  ['XADD', 600, (i) => `xadd key ${i + 1} f ${element(i)}`],
+])('%s on 1,000 elements writes less than %i bytes of records', (_, maximum, fill, command = fill) => {
+  const redis = new CommandsOnAStore();
+  for (let i = 0; i < 1_000; i++) redis.line(fill(i));
+  const { calls } = vi.spyOn(redis.cache.store.segmentStore.partition, 'append').mock;
+  for (let i = 1_000; i < 1_200; i++) expect(redis.line(command(i))).not.toMatch(/^-/);
+  expect(calls.reduce((sum, call) => sum + call[7], 0) / 200).toBeLessThan(maximum);
+});
+
+test('a sorted set of ten members is one record that holds each once, also when it is restored', () => {
+  const redis = new CommandsOnAStore();
+  for (let i = 0; i < 10; i++) redis.line(`zadd one ${score(i)} ${element(i)}`);
+  const dump = redis.run(['dump', 'one']).replace(/^\$\d+\r\n|\r\n$/g, '');
+  expect(redis.run(['restore', 'two', '0', dump])).toBe('+OK\r\n');
+  const { index, table } = redis.cache.store.segmentStore.partition;
+  expect([index.size, table.liveBytes]).toEqual([2, 2 * 272]);
+  expect(redis.line(`zscan two 0 match *e1`)).toBe(`*2 $1 0 *2 $16 ${element(1)} $4 ${score(1)}`);
+});
+
+test('a full store lets commands remove from collections of an earlier cluster version', () => {
+  const redis = new CommandsOnAStore();
+  const { store } = redis.cache;
+  const { cap, partition } = store.segmentStore;
+  [redis.cache.clusterVersion, cap.hasSmallRecords] = [7, false];
+  for (let i = 0; i < 2_000; i += 100) {
+    const pairs = Array.from({ length: 100 }, (_, j) => `${i + j} ${element(i + j)}`).join(' ');
+    for (const command of ['hset hash', 'zadd zset', 'rpush list']) redis.line(`${command} ${pairs}`);
+  }
+  store.setMemoryRules({ ...NO_CAP, maxBytes: 1_500_000, knowsCollections: true, hasSmallRecords: true });
+  redis.cache.clusterVersion = 8;
+  for (let i = 0; partition.table.liveBytes + 600 < cap.liveLimitBytes; i++) redis.line(`set ${i} ${'v'.repeat(500)}`);
+  const { liveBytes } = partition.table;
+  for (let i = 0; i < 50; i++) {
+    expect([`hdel hash ${i}`, `zrem zset ${element(i * 7)}`].map((line) => redis.line(line))).toEqual([':1', ':1']);
+    expect(redis.line('ltrim list 1 -1')).toBe('+OK');
+  }
+  expect(partition.table.liveBytes).toBeLessThan(liveBytes);
+});

@@ -1,0 +1,124 @@
+/** Tests what a transaction may contain, and how many requests it takes. */
+import { createHash } from 'node:crypto';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import type { KvRequest } from '../../../../src/core/store/requests.js';
+import { FakeRedisPort } from '../../../support/fake-redis-port.js';
+import type { RedisSocket } from '../../../support/redis-socket.js';
+import { EmptyCache } from '../../scripts/empty-cache.js';
+
+let port: FakeRedisPort;
+let client: RedisSocket;
+let cache: EmptyCache;
+let asked: KvRequest[];
+
+beforeEach(async () => {
+  [cache, asked] = [new EmptyCache(), []];
+  port = await FakeRedisPort.open((each) => {
+    asked.push(each);
+    return Promise.resolve(cache.answer(each));
+  });
+  client = await port.connect();
+});
+afterEach(() => port.close());
+
+const flat = (reply: string): string => reply.trimEnd().replaceAll('\r\n', ' ');
+const ask = async (line: string): Promise<string> => flat(await client.ask(...line.split(' ')));
+
+async function exec(...lines: readonly string[]): Promise<string> {
+  await ask('MULTI');
+  for (const line of lines) expect(await ask(line)).toBe('+QUEUED');
+  asked = [];
+  return ask('EXEC');
+}
+
+const INCR = "return(redis.call('INCR',KEYS[1]))";
+const INCR_SHA = createHash('sha1').update(INCR).digest('hex');
+
+describe.each<[string, readonly string[], string | RegExp]>([
+  ['DBSIZE', ['DBSIZE', 'SET a 1', 'DBSIZE'], '*3 :1 +OK :2'],
+  ['INFO', ['SET a 1', 'INFO server'], /^\*2 \+OK \$\d+ # Server/],
+  ['KEYS', ['SET a 1', 'KEYS a*'], '*2 +OK *1 $1 a'],
+  ['SCRIPT LOAD first', [`SCRIPT LOAD ${INCR}`, `EVALSHA ${INCR_SHA} 1 a`], `*2 $40 ${INCR_SHA} :1`],
+  [
+    'SCRIPT LOAD after a write',
+    ['SET a 1', `SCRIPT LOAD ${INCR}`, `EVALSHA ${INCR_SHA} 1 a`],
+    `*3 +OK $40 ${INCR_SHA} :2`,
+  ],
+  ['FLUSHDB', ['SET b 1', 'FLUSHDB', 'SET a 1', 'DBSIZE'], '*4 +OK +OK +OK :1'],
+  ['a script without keys', ['SET a 1', 'EVAL return(7) 0'], '*2 +OK :7'],
+  ['a script with an undeclared key', ['SET a 1', "EVAL return(redis.call('INCR','a')) 0"], '*2 +OK :2'],
+  ['a script that calls KEYS', ['SET a 1', "EVAL return(#redis.call('KEYS','*')) 0"], '*2 +OK :2'],
+  ['only a script with an undeclared key', ["EVAL return(redis.call('INCR','a')) 0"], '*1 :1'],
+])('after WATCH, a transaction with %s', (_, lines, expected) => {
+  beforeEach(async () => {
+    await ask('SET w 1');
+    await ask('WATCH w');
+  });
+
+  test('runs if the key is unchanged', async () => {
+    const reply = await exec(...lines);
+    if (typeof expected === 'string') expect(reply).toBe(expected);
+    else expect(reply).toMatch(expected);
+  });
+
+  test('writes nothing if the key has changed', async () => {
+    cache.set('w', '2');
+    expect(await exec(...lines)).toBe('*-1');
+    expect(['w', 'a', 'b'].map((key) => cache.get(key))).toEqual(['2', null, null]);
+  });
+});
+
+test('a function call sees the earlier commands of its transaction', async () => {
+  const load = (result: number): Promise<string> =>
+    client.ask(
+      'FUNCTION',
+      'LOAD',
+      'REPLACE',
+      `#!lua name=lib\nredis.register_function('f', function() return ${result} end)`,
+    );
+  await load(1);
+  await ask('MULTI');
+  await ask('FCALL f 1 a');
+  await load(2);
+  await ask('FCALL f 1 a');
+  expect(await ask('EXEC')).toBe('*3 :1 $3 lib :2');
+});
+
+test('after WATCH, a script publishes only if its transaction runs', async () => {
+  const listener = await port.connect();
+  await listener.ask('SUBSCRIBE', 'news');
+  const publish = (text: string): string => `EVAL redis.call('PUBLISH','news','${text}')return(1) 1 a`;
+  await ask('WATCH w');
+  cache.set('w', '1');
+  expect(await exec('SET a 1', publish('aborted'))).toBe('*-1');
+  await ask('WATCH w');
+  expect(await exec('SET a 1', publish('done'))).toBe('*2 +OK :1');
+  expect(flat(await listener.reply())).toBe('*3 $7 message $4 news $4 done');
+});
+
+test.each([true, false])('a script is one request with the other commands (watched: %s)', async (isWatched) => {
+  if (isWatched) await ask('WATCH w');
+  expect(await exec('SET a 1', `EVAL ${INCR} 1 a`, 'RPUSH l x', 'GET a')).toBe('*4 +OK :2 :1 $1 2');
+  expect(asked).toHaveLength(1);
+});
+
+test('a script that fails keeps its writes, and the commands after it run', async () => {
+  const reply = await exec("EVAL redis.call('SET',KEYS[1],'x')redis.call('INCR',KEYS[1]) 1 a", 'GET a');
+  expect(reply).toMatch(/^\*2 -ERR .* \$1 x$/);
+});
+
+test('a lone command with several keys is one request in a transaction', async () => {
+  await ask('MSET a 1 b 2');
+  expect(await exec('DEL a b')).toBe('*1 :2');
+  expect(asked).toHaveLength(1);
+});
+
+test('a keyspace-wide command leaves the other commands in one request', async () => {
+  expect(await exec('DBSIZE', 'SET a 1', 'DBSIZE', 'SET b 1')).toBe('*4 :0 +OK :2 +OK');
+  expect(asked.map(({ type }) => type)).toEqual(['count', 'transaction', 'count']);
+});
+
+test('a flush divides a transaction into two requests', async () => {
+  expect(await exec('INCR a', 'INCR a', 'FLUSHDB', 'INCR a', 'INCR a')).toBe('*5 :1 :2 +OK :1 :2');
+  expect(asked.map(({ type }) => type)).toEqual(['transaction', 'flush', 'transaction']);
+});

@@ -1,0 +1,68 @@
+/** Tests requests that arrive before all nodes of a cluster support hashes or databases. */
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { FEATURE_VERSIONS } from '../../../src/base/features.js';
+import type { KvRequest } from '../../../src/core/store/requests.js';
+import { NODE_AUTH_CONTEXT } from '../../../src/service/access.js';
+import { FakeCache } from '../../support/fake-cache.js';
+
+const key = Buffer.from('h');
+const HSET: KvRequest = { type: 'change-hash', key, change: { type: 'set', fields: [{ name: key, value: key }] } };
+
+let asked: KvRequest[] = [];
+let cache: FakeCache;
+beforeEach(() => {
+  vi.useFakeTimers();
+  asked = [];
+  cache = new FakeCache((request) => {
+    asked.push(request);
+    return Promise.resolve({ type: 'change-hash', count: 1, value: null, version: 1 });
+  });
+  cache.clusterVersion = FEATURE_VERSIONS.hashes - 1;
+});
+afterEach(() => {
+  vi.useRealTimers();
+});
+
+test('a hash is refused, with what to do about it', async () => {
+  const refused = cache.service.executeWithRetry(NODE_AUTH_CONTEXT, HSET);
+  const reported = expect(refused).rejects.toMatchObject({
+    code: 'INVALID_ARGUMENT',
+    message: expect.stringMatching(/^hashes need release .* on all nodes/) as string,
+  });
+  await vi.runAllTimersAsync();
+  await reported;
+  expect(asked).toEqual([]);
+});
+
+test('a large element is refused at once until all nodes support it', async () => {
+  const fields = [{ name: key, value: Buffer.alloc(2e6) }];
+  const ask = (): Promise<unknown> =>
+    cache.service.executeWithRetry(NODE_AUTH_CONTEXT, { type: 'change-hash', key, change: { type: 'set', fields } });
+  cache.clusterVersion = FEATURE_VERSIONS.largeElements - 1;
+  await expect(ask()).rejects.toThrow(/elements above 1 MiB need release .* on all nodes/);
+  cache.clusterVersion = FEATURE_VERSIONS.largeElements;
+  expect(await ask()).toMatchObject({ count: 1 });
+});
+
+test('databases are available as soon as all nodes support them, and no request waits long for that', async () => {
+  const { service } = cache;
+  let reportsFlushes = false;
+  void service.untilFeature('databases').then(() => (reportsFlushes = true));
+  await vi.advanceTimersByTimeAsync(500);
+  expect([reportsFlushes, service.features.databases]).toEqual([false, false]);
+  await vi.runAllTimersAsync();
+  expect([reportsFlushes, service.features.databases]).toEqual([true, false]);
+  cache.clusterVersion = FEATURE_VERSIONS.databases;
+  await service.untilFeature('databases');
+  expect(service.features.databases).toBe(true);
+});
+
+test('a new cluster, which knows them in a moment, takes it then', async () => {
+  const answer = cache.service.executeWithRetry(NODE_AUTH_CONTEXT, HSET);
+  await vi.advanceTimersByTimeAsync(500);
+  expect(asked).toEqual([]);
+  cache.clusterVersion = FEATURE_VERSIONS.hashes;
+  await vi.runAllTimersAsync();
+  expect(await answer).toMatchObject({ count: 1 });
+  expect(asked).toEqual([HSET]);
+});

@@ -1,0 +1,157 @@
+/** Tests the cluster overview that the web dashboard and `dcache top` show. */
+import { describe, expect, test } from 'vitest';
+import { LATENCY_BUCKETS } from '../../../../src/service/reports/activity/activity.js';
+import type { ActivitySample, NodeActivity } from '../../../../src/service/reports/activity/node-activity.js';
+import { BUSY_SPANS, overviewOf, SPAN_MS } from '../../../../src/service/reports/status/overview.js';
+import { joined, since } from '../../../../src/web/timelines.js';
+import { clusterOf, DOWN } from '../../../cli/some-reports.js';
+import { newMap } from '../../../core/cluster/some-maps.js';
+
+const MAP = newMap(2, 1);
+const NOW_MS = 1_000_000;
+const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
+
+const sample = (endMs: number, changed: Partial<ActivitySample> = {}): ActivitySample => ({
+  endMs,
+  lengthMs: SPAN_MS,
+  reads: 5_000,
+  writes: 0,
+  hits: 5_000,
+  misses: 0,
+  failures: 0,
+  latencies: new Array<number>(LATENCY_BUCKETS).fill(0),
+  evictions: 0,
+  lateMs: 1,
+  keys: 0,
+  bytes: 0,
+  ...changed,
+});
+const activityOf = (nodeId: string, changed: Partial<ActivitySample> = {}): NodeActivity => ({
+  nodeId,
+  nowMs: NOW_MS,
+  samples: [sample(NOW_MS - SPAN_MS), sample(NOW_MS, changed)],
+  slow: [],
+  busiest: [],
+  spanning: [],
+  largest: [],
+  clients: [],
+  events: [],
+});
+const ALL = ['n1', 'n2', 'n3'].map((nodeId) => activityOf(nodeId));
+
+describe('an overview', () => {
+  test('of a healthy cluster has no findings, and sums the nodes', () => {
+    const overview = overviewOf(clusterOf(MAP), ALL, NOW_MS);
+    expect(overview).toMatchObject({ serves: true, findings: [], now: { readsPerSecond: 3_000, hitRate: 1 } });
+    expect(overview.timeline.readsPerSecond).toEqual([3_000, 3_000]);
+    expect(overview.groups[0]?.positions[0]).toMatchObject({ role: 'data', state: 'in-sync' });
+  });
+
+  test('names a node that is down, and says how to start it', () => {
+    const { findings, nodes } = overviewOf(clusterOf(MAP, { 3: DOWN }), ALL.slice(0, 2), NOW_MS);
+    expect(findings[0]?.text).toContain('n3 is unreachable');
+    expect(findings[0]?.toDo[0]).toMatch(/: dcache node start --id n3 /);
+    expect(nodes[2]).toMatchObject({ up: false, now: undefined });
+  });
+
+  test('reports a node that was slower than the others for a minute, but not for a moment', () => {
+    const reported = (...late: readonly (readonly number[])[]): readonly string[] =>
+      overviewOf(
+        clusterOf(MAP),
+        late.map((delays, i) => ({ ...activityOf(`n${i + 1}`), samples: minute(delays) })),
+        NOW_MS,
+      ).findings.map(({ severity, text }) => `${severity}: ${text}`);
+    const minute = (delays: readonly number[]): ActivitySample[] =>
+      Array.from({ length: 14 }, (_, i) =>
+        sample(NOW_MS - (13 - i) * SPAN_MS, { lateMs: delays[i % delays.length] ?? 0 }),
+      );
+    expect(reported([10], [200, 300], [20])).toEqual([
+      'hint: n2 has been slow for a minute: it had an event-loop lag of at least 200 ms throughout, the other nodes 20 ms.',
+    ]);
+    expect(reported([10], [200, 200, 200, 200, 200, 200, 10], [20])).toEqual([]);
+    expect(reported([200], [200], [500])).toEqual([]);
+    const answers = clusterOf(MAP, { 2: { leastAnswerMs: 5 }, 3: { answerMs: 400, leastAnswerMs: 300 } });
+    const [finding] = overviewOf(answers, ALL, NOW_MS).findings;
+    expect(finding?.text).toContain('n3 has been slow for a minute: it had a peer round-trip time of at least 300 ms');
+    expect(finding?.toDo[1]).toContain('dcache cluster restart n3');
+  });
+
+  test('advises to restart no node while another one is down', () => {
+    const report = clusterOf(MAP, { 1: DOWN, 2: { leastAnswerMs: 5 }, 3: { leastAnswerMs: 300 } });
+    const { findings } = overviewOf(report, ALL, NOW_MS);
+    expect(findings[1]?.text).toContain('n3 has been slow');
+    expect(findings.flatMap(({ toDo }) => toDo).join()).not.toContain('restart');
+  });
+
+  test('truncates long keys, and shows no bidirectional control characters', () => {
+    const largest = [{ key: bytes(`${'x'.repeat(3_000)}`), valueBytes: 9 }];
+    const busiest = [{ key: bytes('gnp\u202eexe'), requests: 3_000 * BUSY_SPANS }];
+    const overview = overviewOf(clusterOf(MAP), [{ ...activityOf('n1'), largest, busiest }], NOW_MS);
+    expect(overview.largest[0]?.key).toMatch(/^x{120}…$/);
+    expect(overview.busiest[0]?.key).toBe('gnp\\u202eexe');
+  });
+
+  test('sums up the nodes, and the clients of all', () => {
+    const full = { keys: 10, bytes: 60, capBytes: 100, freeBytes: 40 };
+    const client = { from: '10.0.0.9', protocol: 'Redis', user: '' };
+    const activity = ALL.map((node, i) => ({
+      ...node,
+      clients: i < 2 ? [{ ...client, connections: 2, listening: 1 }] : [],
+    }));
+    const overview = overviewOf(clusterOf(MAP, { 1: full, 2: full }), activity, NOW_MS);
+    expect(overview.total).toEqual({ keys: 20, bytes: 120, residentBytes: null, capBytes: 200, freeBytes: 80 });
+    expect(overview.clients).toEqual([{ ...client, connections: 4, listening: 2, nodes: ['n1', 'n2'] }]);
+    expect(overviewOf(clusterOf(undefined, { 1: full, 2: full }), activity, NOW_MS).total.keys).toBe(10);
+  });
+
+  test('names a key that gets a large share of all requests, and omits the others', () => {
+    const requests = (3_000 * BUSY_SPANS * SPAN_MS) / 1_000 / 2;
+    const busiest = [
+      { key: bytes('hot'), requests },
+      { key: bytes('usual'), requests: requests / 1_000 },
+    ];
+    const overview = overviewOf(clusterOf(MAP), [{ ...activityOf('n1'), busiest }, ...ALL.slice(1)], NOW_MS);
+    expect(overview.busiest).toEqual([{ key: 'hot', perSecond: 1_500, share: 0.5 }]);
+    expect(overview.findings.map(({ text }) => text)).toEqual([
+      'The hot key hot receives 50% of the requests, 1500 ops/s. One node serves all of them.',
+    ]);
+  });
+
+  test('warns of a node that is almost full', () => {
+    const full = clusterOf(MAP, { 2: { capBytes: 100, freeBytes: 4 } });
+    expect(overviewOf(full, ALL, NOW_MS).findings[0]).toMatchObject({ severity: 'hint', text: /^n2 has less than 5%/ });
+  });
+});
+
+test('a page merges new samples, downsamples the earlier hours, and drops what is older than a day', () => {
+  const timeline = (times: readonly number[], reads: number) =>
+    overviewOf(
+      clusterOf(MAP),
+      [{ ...activityOf('n1'), samples: times.map((endMs) => sample(endMs, { reads })) }],
+      NOW_MS,
+    ).timeline;
+  const dayMs = 86_400_000;
+  const known = timeline([SPAN_MS, 3_605_000, 3_610_000, dayMs, dayMs + 5_000], 5);
+  expect(joined(undefined, known)).toEqual(known);
+  const now = joined(known, timeline([dayMs + 5_000, dayMs + 10_000], 10));
+  expect(now.endMs).toEqual([3_610_000, dayMs, dayMs + 5_000, dayMs + 10_000]);
+  expect(now.readsPerSecond).toEqual([1, 1, 2, 2]);
+  expect(since(now, dayMs).endMs).toEqual([dayMs + 5_000, dayMs + 10_000]);
+});
+
+describe('the timeline of resident memory', () => {
+  const current = ['n1', 'n2', 'n3'].map((nodeId) => activityOf(nodeId, { residentBytes: 100 }));
+  const timelineOf = (activity: readonly NodeActivity[]) => overviewOf(clusterOf(MAP), activity, NOW_MS).timeline;
+
+  test('has a gap wherever a node did not report it', () => {
+    expect(timelineOf(current).residentBytes).toEqual([null, 300]);
+    expect(timelineOf([...current.slice(0, 2), activityOf('n3')]).residentBytes).toEqual([null, null]);
+  });
+
+  test('has a gap in a dashboard that is answered by a node of an earlier release', () => {
+    const { residentBytes: _, ...earlier } = timelineOf(current);
+    const known = joined(undefined, earlier);
+    expect(known.residentBytes).toEqual([null, null]);
+    expect(joined(known, since(timelineOf(current), NOW_MS - 1)).residentBytes).toEqual([null, 300]);
+  });
+});

@@ -1,0 +1,121 @@
+/**
+ * One incarnation of an ecc mode node as the checkers see it from outside: its replicas, its map and its right to
+ * serve.
+ */
+import { LeaseReader, type LeaseReaderDeps } from '../../../src/actors/control/ecc/lease-memory.js';
+import type { RestoredImages } from '../../../src/actors/ecc/restored-images.js';
+import { EMPTY_MAP, type ClusterMap, type Group, type GroupMember } from '../../../src/core/cluster/map/cluster-map.js';
+import type { GroupReplica } from '../../../src/core/replication/group-replica.js';
+import type { NodeMemory } from '../../../src/core/replication/memory/node-memory.js';
+import type { PartitionState } from '../../../src/core/replication/partition-state.js';
+import type { SimThread } from '../thread.js';
+
+export interface EccProcessDeps {
+  readonly host: string;
+  readonly self: GroupMember;
+  readonly thread: SimThread;
+  readonly restoredImages: RestoredImages;
+  /** The newest map that is committed anywhere. */
+  readonly newestMap: () => ClusterMap;
+  /** The newest grant, as it is published. */
+  readonly readGrant: LeaseReaderDeps['readGrant'];
+}
+
+export class EccProcess {
+  readonly host: string;
+  readonly self: GroupMember;
+  readonly thread: SimThread;
+  readonly restoredImages: RestoredImages;
+  /** The replicas by group. */
+  readonly replicas = new Map<number, GroupReplica>();
+  /** The node's memory. It is undefined until the node has a position in a group. */
+  memory: NodeMemory | undefined;
+  /** The map that the main thread has applied. */
+  map: ClusterMap = EMPTY_MAP;
+  /** A separate reader, so that checking the lease does not change the main thread's view of it. */
+  private readonly lease: LeaseReader;
+  private iterationsSeen = 0;
+  private readonly newestMap: () => ClusterMap;
+  /** The last result of `states` by group and position, cached because checkers call it after every iteration. */
+  private readonly seen: (PartitionSeen | undefined)[] = [];
+
+  constructor({ host, self, thread, restoredImages, newestMap, readGrant }: EccProcessDeps) {
+    this.newestMap = newestMap;
+    this.restoredImages = restoredImages;
+    this.host = host;
+    this.self = self;
+    this.thread = thread;
+    this.lease = new LeaseReader({ readGrant, nowMs: () => thread.nowMs() });
+  }
+
+  /** Returns whether the main thread's lease would let it serve that group now. */
+  leaseHeldFor(group: number): boolean {
+    return this.lease.isHeldFor(group);
+  }
+
+  /** Takes note of the latest lease grant, as a read would. */
+  adoptGrant(): void {
+    this.lease.check();
+  }
+
+  /** Returns whether the main thread has done anything since the last call. */
+  takeTurns(): boolean {
+    const { iterations } = this.thread;
+    const hasRun = iterations !== this.iterationsSeen;
+    this.iterationsSeen = iterations;
+    return hasRun;
+  }
+
+  onMapApplied(index: number, map: ClusterMap): void {
+    this.map = map;
+    this.lease.onMapApplied(index);
+  }
+
+  group(id: number): Group | undefined {
+    return this.map.groups[id];
+  }
+
+  state(group: number, position: number): PartitionState | undefined {
+    return this.replicas.get(group)?.state(position);
+  }
+
+  /** Returns all its partition states, in any role. */
+  states(): readonly PartitionSeen[] {
+    const found: PartitionSeen[] = [];
+    const newest = this.newestMap().groups;
+    for (const [group, replica] of this.replicas) {
+      // It survived, and has not yet learned that the others have rolled back to their disks.
+      if (this.map.groups[group]?.undone !== newest[group]?.undone) continue;
+      for (let position = 0; position < this.map.k; position++) {
+        const state = replica.state(position);
+        if (state === undefined) continue;
+        const known = this.seen[group * this.map.k + position];
+        if (known?.state === state && known.replica === replica) found.push(known);
+        else {
+          const partition = { name: `${group}.${position}`, group, position, replica, state };
+          this.seen[group * this.map.k + position] = partition;
+          found.push(partition);
+        }
+      }
+    }
+    return found;
+  }
+
+  /** Parity shards that it holds. */
+  get shards(): number {
+    return [...this.replicas.values()].reduce((sum, { parity }) => sum + (parity?.count ?? 0), 0);
+  }
+
+  /** The partitions that it serves as primary, whatever its lease. */
+  served(): readonly PartitionSeen[] {
+    return this.states().filter(({ replica, position }) => replica.primary(position)?.serving === true);
+  }
+}
+
+export interface PartitionSeen {
+  readonly name: string;
+  readonly group: number;
+  readonly position: number;
+  readonly replica: GroupReplica;
+  readonly state: PartitionState;
+}

@@ -1,0 +1,73 @@
+/**
+ * Injects the faults of the safety phase according to the run's schedule (scenario/fault-parameters.ts). Every fault
+ * ends by itself or when everything is healed. Each draws from its own random stream, so it is unaffected by the
+ * omission of others.
+ */
+import { assert } from '../../src/base/assert.js';
+import { Prng } from '../../src/base/prng.js';
+import type { FaultKind } from './fault-counts.js';
+import type { Fault, FaultContext } from './fault-kinds.js';
+import type { SimNode } from './node.js';
+import type { ScheduledFault } from './scenario/fault-parameters.js';
+import type { World } from './world.js';
+
+export class FaultInjector {
+  private readonly world: World;
+  private readonly kinds: ReadonlyMap<FaultKind, Fault>;
+  private healed = false;
+
+  constructor(world: World) {
+    this.world = world;
+    this.kinds = new Map(world.mode.faultKinds.map((faultKind) => [faultKind.fault, faultKind]));
+  }
+
+  /** Starts injecting faults. */
+  start(): void {
+    const { parameters, time } = this.world;
+    for (const scheduled of parameters.schedule) {
+      time.at(scheduled.atMs, () => {
+        if (!this.healed) this.inject(scheduled);
+      });
+    }
+  }
+
+  /** Heals all faults permanently. */
+  healEverything(): void {
+    this.healed = true;
+    const { world } = this;
+    world.trace.record(world.time.nowMs, 'world', 'healed');
+    world.areClientsIdle = false;
+    world.network.heal();
+    world.mode.onHealed();
+    for (const node of world.nodes) {
+      node.disk.recover();
+      node.proc?.resume();
+      node.start();
+    }
+  }
+
+  private inject({ fault, victim: chosen, seed }: ScheduledFault): void {
+    const { world } = this;
+    const faultKind = this.kinds.get(fault);
+    assert(faultKind !== undefined, `the mode has a fault "${fault}"`);
+    const prng = new Prng(seed);
+    const victim = (chosen === 'leader' ? world.leader() : world.nodes[chosen]) ?? prng.pick(world.nodes);
+    if (!faultKind.inject(this.contextOf(prng), victim)) return;
+    world.trace.record(world.time.nowMs, victim.host, 'mishap', fault);
+    if (faultKind.counted !== 'when it happens') world.faults.add(fault);
+  }
+
+  private contextOf(prng: Prng): FaultContext {
+    const { world } = this;
+    const endLater = (end: () => void): void => {
+      world.time.after(prng.between(1, world.parameters.faults.maxDurationMs), () => {
+        if (!this.healed) end();
+      });
+    };
+    const startLater = (node: SimNode): void => {
+      if (this.healed) node.start();
+      else endLater(() => node.start());
+    };
+    return { world, prng, endLater, startLater };
+  }
+}

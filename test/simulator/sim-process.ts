@@ -1,0 +1,334 @@
+/**
+ * One incarnation of a simulated process. It wires the objects of the real node (src/node/node.ts) in the same way, on
+ * two simulated threads. Commands and events pass between the threads in batches, in order and with a delay. The mode
+ * determines how the main thread handles data (sim-mode.ts).
+ */
+import { NO_COMPRESSION } from '../../src/actors/compression/packed-writes.js';
+import { ControlActor } from '../../src/actors/control/control-actor.js';
+import type { ControlRequests } from '../../src/actors/control/control-options.js';
+import type { ControlEvent } from '../../src/actors/control/events.js';
+import { RpcServer, type KvPlane } from '../../src/actors/rpc-server.js';
+import { asDcacheError } from '../../src/base/errors.js';
+import type { Mode } from '../../src/base/ids.js';
+import type { Logger } from '../../src/base/log.js';
+import { NULL_METRICS } from '../../src/base/metrics.js';
+import type { Prng } from '../../src/base/prng.js';
+import type { NodeReport } from '../../src/core/cluster/discovery/directory.js';
+import type { Founder, NodeIdentity } from '../../src/core/cluster/membership/node-identity.js';
+import type { ClusterView } from '../../src/core/cluster/view.js';
+import type { MemoryRules } from '../../src/core/store/reclaim/memory-cap.js';
+import type { KvReply, KvRequest } from '../../src/core/store/requests.js';
+import { KeyWatch } from '../../src/core/store/watch/key-watch.js';
+import { NodeSettings } from '../../src/node/config/node-settings.js';
+import { TopologyUpdates, topologyOf } from '../../src/service/topology.js';
+import { execute } from '../support/callers.js';
+import type { WallClock } from './clock.js';
+import { CrashedInWrite, type SimDisk } from './disk.js';
+import type { FaultCounts } from './fault-counts.js';
+import { Hop } from './hop.js';
+import type { Invariants } from './invariants.js';
+import { logInThread } from './log-thread.js';
+import { SimPeerTransport, type PeerListener, type PeerWorld } from './peer-links.js';
+import type { RequestListener, RequestWorld } from './requests.js';
+import type { Parameters } from './scenario/parameters.js';
+import type { SimMode, SimPlane } from './sim-mode.js';
+import { SimSnapshotFiles } from './snapshot-files.js';
+import { MachineClock, SimThread } from './thread.js';
+
+/** The time that an exiting process gives its sockets to flush. */
+const LAST_ANSWERS_MS = 5;
+
+export interface ProcessWorld extends PeerWorld, RequestWorld {
+  /** The identity of its cluster. */
+  readonly name: string;
+  readonly parameters: Parameters;
+  readonly invariants: Invariants;
+  readonly faults: FaultCounts;
+  readonly logger: Logger;
+  readonly mode: SimMode;
+  onEvent(host: string, event: ControlEvent): void;
+  onProcess(proc: SimProcess): void;
+  /** Called when the incarnation ends. */
+  onEnded(host: string): void;
+}
+
+export interface ProcessOptions {
+  readonly host: string;
+  readonly nodeIdentity: NodeIdentity;
+  readonly founders: readonly Founder[];
+  /** As with --replace, a node with an empty disk replaces the one that had its name at another address. */
+  readonly replaces: boolean;
+  readonly disk: SimDisk;
+  readonly clock: WallClock;
+  /** The rate of both threads' monotonic clocks. */
+  readonly clockRate: number;
+  readonly prng: Prng;
+  readonly memoryRules: MemoryRules;
+  /** Called when the disk crashes the process. */
+  readonly crash: () => void;
+}
+
+const BEAT_MS = 100;
+
+export class SimProcess implements PeerListener {
+  readonly host: string;
+  readonly cluster: string;
+  readonly disk: SimDisk;
+  readonly controlThread: SimThread;
+  readonly dataThread: SimThread;
+  /** Writes the Raft log in ecc mode. */
+  private readonly logThread: SimThread;
+  /** Stops with a machine that is paused as a whole. */
+  readonly machine: MachineClock;
+  readonly control: ControlActor;
+  readonly plane: SimPlane;
+  readonly transport: SimPeerTransport;
+  readonly watch = new KeyWatch();
+  /** What the node reports for Sentinel discovery until it begins to stop. */
+  readonly nodeReport: NodeReport;
+  private readonly settings: NodeSettings;
+  private readonly service: RpcServer;
+  /** The view of the main thread. */
+  view: ClusterView | undefined;
+  private readonly world: ProcessWorld;
+  private readonly toControl: Hop;
+  private readonly toData: Hop;
+  private events: ControlEvent[] = [];
+  /** The pending reads by ticket. */
+  private readonly readFloors = new Map<number, number>();
+  /** Grows while the main thread runs. */
+  private pulse = 0;
+
+  constructor(world: ProcessWorld, options: ProcessOptions) {
+    const { host, nodeIdentity, disk, clockRate, prng, clock, memoryRules } = options;
+    const { time, parameters } = world;
+    const own = { memoryRules, compression: NO_COMPRESSION, cgroup: undefined, ecc: undefined };
+    this.settings = new NodeSettings(own, () => Promise.reject(new Error('scenarios propose at the leader')));
+    this.host = host;
+    this.cluster = world.name;
+    this.disk = disk;
+    this.world = world;
+    const runId = nodeIdentity.incarnation.toString(16).padStart(40, '0');
+    const addresses = { redisAddress: `${host}:7501`, sentinelAddress: `${host}:7701` };
+    this.nodeReport = { runId, ...addresses, isAccepting: true, usedNames: [] };
+    const onDefect = (error: unknown): void => this.onDefect(error);
+    this.machine = new MachineClock(time);
+    const threadOptions = { machine: this.machine, clockRate, onDefect };
+    this.controlThread = new SimThread(time, threadOptions);
+    this.dataThread = new SimThread(time, threadOptions);
+    this.logThread = new SimThread(time, threadOptions);
+    const hop = (from: SimThread, to: SimThread): Hop =>
+      new Hop({ time, from, to, maxDelayMs: parameters.maxHopMs, prng: prng.fork() });
+    this.toControl = hop(this.dataThread, this.controlThread);
+    this.toData = hop(this.controlThread, this.dataThread);
+    const { controlThread, logThread } = this;
+    const writingThread = nodeIdentity.mode === 'ecc' ? logThread : controlThread;
+    disk.mount({ onWritten: (durationMs) => writingThread.block(durationMs), crash: options.crash });
+    const log =
+      nodeIdentity.mode === 'ecc'
+        ? logInThread(disk, logThread, hop(controlThread, logThread), hop(logThread, controlThread))
+        : { log: disk };
+    this.transport = new SimPeerTransport(world, { host, thread: this.controlThread }, prng.fork(), (message) =>
+      world.invariants.onSend(disk, message),
+    );
+    const { plane, controlOptions, controlParts } = world.mode.newPlane({
+      host,
+      nodeIdentity,
+      disk,
+      clock,
+      thread: this.dataThread,
+      prng,
+      memoryRules: this.settings.memoryRules,
+      minReplicas: () => this.settings.minReplicas,
+      watch: this.watch,
+      clusterId: () => this.view?.clusterId ?? '',
+      submit: (requests, onTaken) => this.submit(requests, onTaken),
+      sendToControl: (task) => this.toControl.send(() => task(this.control)),
+      onDefect,
+    });
+    this.plane = plane;
+    this.service = this.newService(nodeIdentity.mode);
+    this.control = new ControlActor(
+      {
+        nodeIdentity,
+        founders: options.founders,
+        replaces: options.replaces,
+        timings: parameters.timings,
+        flow: parameters.flow,
+        snapshots: parameters.snapshots,
+        seed: prng.uint32(),
+        ...controlOptions,
+      },
+      {
+        ...log,
+        transport: this.transport,
+        files: new SimSnapshotFiles(disk.folder, this.controlThread, parameters.disk.maxFileStepMs, prng.fork()),
+        scheduler: this.controlThread,
+        logger: world.logger.child(`${host} control`),
+        mainLiveness: () => this.pulse,
+        publishLease: () => undefined,
+        newClusterId: () => Array.from({ length: 4 }, () => prng.uint32().toString(16).padStart(8, '0')).join(''),
+        close: () => Promise.resolve(),
+        ...controlParts,
+      },
+      { emit: (event) => this.emit(event), fail: onDefect },
+    );
+    this.transport.serve(this.control);
+    this.beat();
+    world.onProcess(this);
+  }
+
+  get topology(): TopologyUpdates {
+    return this.service.topology;
+  }
+
+  private beat(): void {
+    this.pulse++;
+    this.dataThread.after(BEAT_MS, () => this.beat());
+  }
+
+  /** PeerListener: the control port belongs to the control thread. */
+  get thread(): SimThread {
+    return this.controlThread;
+  }
+
+  get handler(): ControlActor {
+    return this.control;
+  }
+
+  /** The main thread's handler of client requests. */
+  get requestListener(): RequestListener {
+    const execute = (request: KvRequest, timeoutMs: number, forwarded: boolean): Promise<KvReply> =>
+      this.execute(request, timeoutMs, forwarded);
+    const { host, cluster, service } = this;
+    return { host, cluster, service, thread: this.dataThread, execute };
+  }
+
+  get alive(): boolean {
+    return this.controlThread.alive;
+  }
+
+  start(): void {
+    this.controlThread.post(() => this.control.start());
+    this.controlThread.post(() => this.control.reportNode(this.nodeReport));
+  }
+
+  execute(request: KvRequest, timeoutMs: number, forwarded: boolean): Promise<KvReply> {
+    // As the RPC server does.
+    const known = request.type === 'get' ? this.plane.tryFastRead?.(request) : undefined;
+    return known === undefined ? execute(this.plane, request, timeoutMs, forwarded) : Promise.resolve(known);
+  }
+
+  resume(): void {
+    this.machine.goOn();
+    this.controlThread.resume();
+    this.dataThread.resume();
+  }
+
+  /**
+   * Hands over the Raft leadership and then the groups, as a node first does on SIGTERM. Calls `onLeft` once, unless
+   * the process exits first.
+   */
+  leave(onLeft: () => void): void {
+    const { dataThread, controlThread } = this;
+    controlThread.post(() => this.control.handOverLeadership());
+    controlThread.post(() => this.control.reportNode({ ...this.nodeReport, isAccepting: false }));
+    dataThread.post(() => void this.plane.leave().then(() => dataThread.soon(onLeft)));
+  }
+
+  /**
+   * Drains and exits, as a node then does on SIGTERM: it answers the requests in flight and transfers the leadership.
+   * Calls `onStopped` once, unless the process exits first.
+   */
+  stop(maxWaitMs: number, onStopped: () => void): void {
+    const { dataThread, controlThread } = this;
+    controlThread.post(() => this.control.handOverLeadership());
+    dataThread.post(() => {
+      const finish = (): void => {
+        stopWaiting();
+        this.plane.stop();
+        // The last replies are sent.
+        dataThread.after(LAST_ANSWERS_MS, onStopped);
+      };
+      const stopWaiting = dataThread.after(maxWaitMs, finish);
+      void this.plane.drain().then(() => dataThread.soon(finish));
+    });
+  }
+
+  /** Stops both threads immediately. */
+  end(): void {
+    this.controlThread.end();
+    this.dataThread.end();
+    this.logThread.end();
+    this.disk.unmount();
+    this.world.onEnded(this.host);
+  }
+
+  /**
+   * The service from which a session learns the node's cluster. Requests bypass it, because it times them with the real
+   * clock.
+   */
+  private newService(mode: Mode): RpcServer {
+    const currentView = (): ClusterView | undefined => this.view;
+    const plane: KvPlane = {
+      ask: (request, timeoutMs, forwarded, caller) => this.plane.ask(request, timeoutMs, forwarded, caller),
+      notServing: undefined,
+      shortage: undefined,
+      get currentView() {
+        return currentView();
+      },
+    };
+    const topology = new TopologyUpdates(() =>
+      topologyOf(mode, { currentView: this.view, map: this.plane.map, appliedIndex: 0 }),
+    );
+    return new RpcServer(plane, topology, NULL_METRICS);
+  }
+
+  private submit(requests: ControlRequests, onTaken: () => void): void {
+    for (const ticket of requests.reads) this.readFloors.set(ticket, this.world.invariants.readFloor);
+    this.toControl.send(() => {
+      this.control.submit(requests);
+      // Events that were emitted meanwhile precede the reply.
+      this.sendEvents();
+      this.toData.send(onTaken);
+    });
+  }
+
+  private emit(event: ControlEvent): void {
+    if (!this.controlThread.alive) return;
+    this.check(event);
+    this.events.push(event);
+    if (this.events.length === 1) this.controlThread.soon(() => this.sendEvents());
+  }
+
+  private sendEvents(): void {
+    const { events } = this;
+    if (events.length === 0) return;
+    this.events = [];
+    this.toData.send(() => this.onEvents(events));
+  }
+
+  /** On the main thread. */
+  private onEvents(events: readonly ControlEvent[]): void {
+    for (const event of events) if (event.type === 'view') this.view = event.view;
+    this.settings.onRegistry(this.view?.registry?.entries);
+    this.plane.onEvents(events);
+    if (events.some(({ type }) => type === 'view' || type === 'map')) this.topology.maybePublish();
+  }
+
+  private check(event: ControlEvent): void {
+    const { invariants } = this.world;
+    const raftId = this.disk.identity()?.raftId ?? 0;
+    if (event.type === 'view' && event.view.role === 'leader') invariants.onLeader(raftId, event.view.term, this.disk);
+    if (event.type === 'committed') invariants.onCommitted(this.disk, event.entries);
+    if (event.type === 'read-ready') {
+      invariants.onReadReady(this.host, event.index, this.readFloors.get(event.ticket) ?? 0);
+    }
+    this.world.onEvent(this.host, event);
+  }
+
+  private onDefect(error: unknown): void {
+    if (error instanceof CrashedInWrite || !this.controlThread.alive) return;
+    this.world.onDefect(this.host, error instanceof Error ? error : asDcacheError(error));
+  }
+}
