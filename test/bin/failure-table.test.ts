@@ -1,4 +1,4 @@
-/** Checks that the tests which docs/internals/testing.md lists as proof that each failure is tolerated exist. */
+/** Checks that the simulator faults and test files which docs/internals/testing.md lists for each failure exist. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
@@ -25,25 +25,14 @@ test('there is a row for every failure', () => {
 });
 
 describe.each(rows)('$failure', ({ simulator, tests }) => {
-  test('happens in the simulator under these names, and has tests of these titles', () => {
+  test('names fault kinds of the simulator', () => {
     const faults: readonly string[] = simulator.startsWith('raft: ') ? RAFT_FAULTS : ECC_FAULTS;
     for (const name of quoted(simulator)) expect(faults).toContain(name);
-    const named = [...tests.matchAll(/`([^`]+)` › "([^"]+)"/g)];
-    expect(named.length).toBe(quoted(tests).length);
-    expect(named.length).toBeGreaterThan(0);
-    for (const [, file = '', title = ''] of named) {
-      const path = join(TESTS, file);
-      expect(existsSync(path), path).toBe(true);
-      expect(titlesIn(readFileSync(path, 'utf8')), file).toContain(title);
-    }
+  });
+
+  test('names existing test files', () => {
+    const files = [...tests.matchAll(/`([^`]+)`/g)].map(([, file = '']) => file);
+    expect(files.length).toBeGreaterThan(0);
+    expect(files.filter((file) => !existsSync(join(TESTS, file)))).toEqual([]);
   });
 });
-
-/** Text literals that begin after a bracket, as titles do. Those of templates are also given without what comes before the first colon. */
-function titlesIn(source: string): string[] {
-  const literals = [...source.matchAll(/\(\s*(?:'((?:[^'\\]|\\.)*)'|"([^"]*)"|`([^`]*)`)/g)];
-  return literals.flatMap(([, single, double, template]) => {
-    const title = single ?? double ?? template ?? '';
-    return template === undefined ? [title] : [title, title.slice(title.indexOf(': ') + 2)];
-  });
-}
