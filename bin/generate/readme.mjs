@@ -47,7 +47,20 @@ function usage(command) {
 /** Flags that this many commands share with the same description are listed once. */
 const MANY_COMMANDS = 8;
 
-/** Lists each command with its purpose and its flags. Flags that all or many commands share are listed once. */
+/** The flags of `node start` that are settings, which the configuration page lists. */
+function settingsOf(manifest) {
+  return Object.values(manifest.commands['node:start']?.flags ?? {}).filter(({ env, hidden, name }) => {
+    return env !== undefined && hidden !== true && name !== 'debug' && name !== 'config';
+  });
+}
+
+/** The commands whose flags are mostly node settings. */
+const STARTS_NODES = ['node:start', 'cluster:start'];
+
+/**
+ * Lists each command with its purpose and its flags. Flags that all or many commands share are listed once, and node
+ * settings are left to the configuration page.
+ */
 export function renderCommands(manifest) {
   const commands = Object.values(manifest.commands).filter((command) => !command.hidden);
   if (commands.length === 0) return 'No commands yet.';
@@ -66,10 +79,17 @@ export function renderCommands(manifest) {
   for (const command of commands) {
     lines.push(`| \`${usage(command)}\` | ${cell(command.summary ?? command.description ?? '')} |`);
   }
+  const settings = new Set(settingsOf(manifest).map(describe));
   for (const command of commands) {
     const own = visible(command).filter((flag) => !shared.includes(flag.name) && !isCommon(flag));
-    if (own.length === 0) continue;
-    lines.push('', `**\`${usage(command)}\`**`, '', ...own.map((flag) => `- ${describe(flag)}`));
+    const isSetting = (flag) => STARTS_NODES.includes(command.id) && settings.has(describe(flag));
+    const items = own.filter((flag) => !isSetting(flag)).map(describe);
+    if (own.some(isSetting)) {
+      const names = own.filter(isSetting).map(({ name }) => `\`--${name}\``);
+      const link = '[node settings](configuration.md)';
+      items.push(command.id === 'node:start' ? `All ${link}` : `These ${link}: ${names.join(', ')}`);
+    }
+    if (items.length > 0) lines.push('', `**\`${usage(command)}\`**`, '', ...items.map((item) => `- ${item}`));
   }
   const ofMany = [...common].filter(([, count]) => count >= MANY_COMMANDS).map(([words]) => `- ${words}`);
   if (ofMany.length > 0) lines.push('', '**Connection flags**', '', ...ofMany);
@@ -82,11 +102,8 @@ export function renderCommands(manifest) {
 
 /** The settings of a node: as a flag, a variable and a field of the configuration file. */
 export function renderConfiguration(manifest) {
-  const flags = Object.values(manifest.commands['node:start']?.flags ?? {}).filter(({ env, hidden, name }) => {
-    return env !== undefined && hidden !== true && name !== 'debug' && name !== 'config';
-  });
   const fieldOf = (name) => name.replace(/-(.)/g, (_, letter) => letter.toUpperCase());
-  const rows = flags.map((flag) => {
+  const rows = settingsOf(manifest).map((flag) => {
     const field = fieldOf(flag.name);
     return `| \`${cell(flagUsage(flag))}\` | \`${flag.env}\` | \`${field}\` | ${cell(flag.summary ?? flag.description ?? '')} |`;
   });
@@ -122,12 +139,29 @@ export function renderMetrics(metrics) {
   return ['| Metric | Type | Meaning |', '| --- | --- | --- |', ...rows].join('\n');
 }
 
-/** The commands of the Redis port, by group. */
+/** The commands whose options, subcommands or meaning a reader cannot take from the documentation of Redis. */
+const DESCRIBED_GROUPS = ['connection', 'cluster', 'server'];
+const DESCRIBED_COMMANDS = ['set', 'bitop', 'pfdebug', 'touch', 'object', 'script', 'function', 'wait', 'waitaof'];
+
+/** Names the commands of the Redis port by group, and describes those that are specific to dcache. */
 export function renderRedisCommands(commands) {
-  const rows = [...commands.values()].map(({ name, usage, summary }) => {
-    return `| \`${`${name.toUpperCase()} ${cell(usage)}`.trim()}\` | ${cell(summary)} |`;
-  });
-  return ['| Command | Description |', '| --- | --- |', ...rows].join('\n');
+  const namesByGroup = new Map();
+  const described = [];
+  for (const { name, group, usage, summary } of commands.values()) {
+    namesByGroup.set(group, [...(namesByGroup.get(group) ?? []), name.toUpperCase()]);
+    if (DESCRIBED_GROUPS.includes(group) || DESCRIBED_COMMANDS.includes(name)) {
+      described.push(`| \`${`${name.toUpperCase()} ${cell(usage)}`.trim()}\` | ${cell(summary)} |`);
+    }
+  }
+  return [
+    '| Group | Commands |',
+    '| --- | --- |',
+    ...[...namesByGroup].map(([group, names]) => `| ${group} | ${names.join(' ')} |`),
+    '',
+    '| Command | Description |',
+    '| --- | --- |',
+    ...described,
+  ].join('\n');
 }
 
 /** Lists the Redis commands that dcache lacks. */
