@@ -28,7 +28,7 @@ export function simCompression(thread: SimThread, prng: Prng, isOver = (): boole
       new Promise((resolve) => {
         if (isOver()) return;
         // Each dictionary is better than the previous one, as if the cached data had changed.
-        const trial = { ...tryDictionary({ ...job, maxBytes: 2_000 }), share: 0.5, presentShare: 1 };
+        const trial = { ...tryDictionary({ ...job, mostBytes: 2_000 }), share: 0.5, presentShare: 1 };
         thread.after(prng.between(1, MAX_TRIAL_MS), () => resolve(trial));
       }),
   };

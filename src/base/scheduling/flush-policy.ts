@@ -21,7 +21,7 @@ export class FlushPolicy {
   private readonly nextIteration: (task: () => void) => void;
   private tasks: (() => void)[] = [];
   /** What will trigger the tasks. */
-  private runner: 'nobody' | 'read' | 'turn' = 'nobody';
+  private runner: 'none' | 'read' | 'iteration' = 'none';
   /** The number of further reads since the flush was scheduled for the end of the event-loop iteration. */
   private gathered = 0;
   private loneIterations = 0;
@@ -33,7 +33,7 @@ export class FlushPolicy {
 
   add(task: () => void): void {
     this.tasks.push(task);
-    if (this.runner === 'nobody') this.wait();
+    if (this.runner === 'none') this.wait();
   }
 
   /**
@@ -42,7 +42,7 @@ export class FlushPolicy {
    */
   read<Input>(take: (input: Input) => void, input: Input): void {
     this.totalReads++;
-    if (this.runner !== 'nobody' || this.readsAtOnce === 0) {
+    if (this.runner !== 'none' || this.readsAtOnce === 0) {
       this.gathered++;
       return take(input);
     }
@@ -56,7 +56,7 @@ export class FlushPolicy {
   }
 
   private wait(): void {
-    this.runner = 'turn';
+    this.runner = 'iteration';
     this.gathered = 0;
     this.nextIteration(this.onIterationEnd);
   }
@@ -75,7 +75,7 @@ export class FlushPolicy {
         for (const task of tasks) task();
       }
     } finally {
-      this.runner = 'nobody';
+      this.runner = 'none';
       if (this.tasks.length > 0) this.wait();
     }
   }

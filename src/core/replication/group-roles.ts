@@ -361,7 +361,7 @@ export class GroupRoles {
     const { group } = this;
     const { self, k } = this.deps;
     const holding = this.holdings[position];
-    const role = this.hasDeparted && holding !== undefined ? 'backup' : roleIn(group, k, position, self);
+    const role = this.hasDeparted && holding !== undefined ? 'replica' : roleIn(group, k, position, self);
     switch (role) {
       case 'none':
         this.drop(position);
@@ -370,7 +370,7 @@ export class GroupRoles {
         if (holding?.role === 'primary') holding.primary.onConfiguration(this.partitionConfiguration(position));
         else this.becomePrimary(position, holding?.receiver);
         return;
-      case 'backup':
+      case 'replica':
       case 'learner':
         if (holding?.role === 'receiver') holding.receiver.onConfiguration(this.receiverConfiguration(position));
         else this.becomeReceiver(position, holding);

@@ -13,7 +13,7 @@ import { Lane, pause } from '../shared/lane.js';
 import { fill, keyOf, valueOf, type EntrySize } from './entries.js';
 import { eccShape, type Code } from './shapes.js';
 
-export const VICTIMS = ['primary', 'backup', 'primary that leads Raft'] as const;
+export const VICTIMS = ['primary', 'replica', 'primary that leads Raft'] as const;
 export type Victim = (typeof VICTIMS)[number];
 
 export interface StallPlan {
@@ -124,7 +124,7 @@ async function choose(cluster: ProcessCluster, victim: Victim): Promise<Choice> 
   const quiet = Array.from({ length: QUIET_KEYS }, (_, i) => keyOf(SIZE, BUSY_KEYS + i));
   for (const written of quiet) {
     const roles = rolesFor(report, written);
-    const fits = victim === 'backup' ? roles.replicas.includes(nodeId) : roles.primary === nodeId;
+    const fits = victim === 'replica' ? roles.replicas.includes(nodeId) : roles.primary === nodeId;
     const read = quiet.find((key) => key !== written && rolesFor(report, key).partition === roles.partition);
     if (fits && read !== undefined) return { nodeId, written, read };
   }

@@ -162,7 +162,7 @@ function expectRolesAgree(group: Group, k: number, position: number): void {
     role: roleIn(group, k, position, member),
   }));
   expect(roles.filter(({ role }) => role === 'primary').map(({ member }) => member)).toEqual([primary]);
-  expect(roles.filter(({ role }) => role === 'backup')).toHaveLength(members.length - 1);
+  expect(roles.filter(({ role }) => role === 'replica')).toHaveLength(members.length - 1);
   expect(roles.filter(({ role }) => role === 'learner')).toHaveLength(learnersOf(group, k, position).length);
 }
 

@@ -285,7 +285,7 @@ export const ECC_MUTATIONS = [
     put: 'if (this.newest !== undefined) return;',
   },
   {
-    name: 'backup-applies-all-that-it-has',
+    name: 'replica-applies-all-that-it-has',
     breaks: 'I6: receivers apply only up to the commit index that they are told',
     file: 'src/core/replication/receiver.ts',
     find: 'else this.applyThrough(current, Math.min(append.commitIndex, matched));',
@@ -301,7 +301,7 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'uncommitted-changes-not-taken-back',
-    breaks: 'an acting primary that becomes a backup takes its uncommitted entries back',
+    breaks: 'an acting primary that becomes a replica takes its uncommitted entries back',
     world: 'group',
     file: 'src/core/replication/primary.ts',
     find: 'this.newest?.takeBack();',

@@ -110,7 +110,7 @@ export interface PartitionName {
   readonly position: number;
 }
 
-export type PartitionRole = 'primary' | 'backup' | 'learner' | 'none';
+export type PartitionRole = 'primary' | 'replica' | 'learner' | 'none';
 
 export function sameMember(a: GroupMember, b: GroupMember): boolean {
   return a.nodeId === b.nodeId && a.incarnation === b.incarnation;
@@ -173,7 +173,7 @@ export function neededMembers(group: Group, k: number): number {
 export function roleIn(group: Group, k: number, position: number, self: GroupMember): PartitionRole {
   const primary = primaryOf(group, position);
   if (primary !== undefined && sameMember(primary, self)) return 'primary';
-  if (membersOf(group, k, position).some((member) => sameMember(member, self))) return 'backup';
+  if (membersOf(group, k, position).some((member) => sameMember(member, self))) return 'replica';
   if (learnersOf(group, k, position).some((member) => sameMember(member, self))) return 'learner';
   return 'none';
 }

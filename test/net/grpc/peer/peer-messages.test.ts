@@ -10,7 +10,7 @@ test('a valid identity is accepted unchanged', () => {
 });
 
 test.each([
-  ['no speaker at all', undefined, 'the first message of a stream must identify its sender'],
+  ['no identity', undefined, 'the first message of a stream must identify its sender'],
   ['a malformed name', { nodeId: 'N 1' }, 'malformed node id'],
   ['an unknown mode', { mode: 'mirror' }, 'unknown mode'],
   ['half a raft id', { raftId: 0.5 }, 'malformed raft id'],
