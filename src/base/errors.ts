@@ -92,7 +92,7 @@ export const ERRORS = {
     EXIT_UNAVAILABLE,
     'not-done',
     true,
-    'A large transaction has locked the key. Only nodes receive this code, and they keep waiting.',
+    'Another transaction has locked the key. Only nodes receive this code, and they keep waiting.',
   ),
   NO_LEADER: row(
     'UNAVAILABLE',

@@ -105,7 +105,7 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   }
 
   /**
-   * Call it periodically while the request waits for a staged batch (I55) or a queue that advances. The deadline of
+   * Call it periodically while the request waits for a transaction (I55) or a queue that advances. The deadline of
    * another node cannot be extended from here, so its request is returned in time, and is sent again.
    */
   onLockWait(nowMs: number): void {
@@ -146,7 +146,7 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
 }
 
 export function keyLocked(): DcacheError {
-  return new DcacheError('KEY_LOCKED', 'a large transaction has locked the key; nothing was changed');
+  return new DcacheError('KEY_LOCKED', 'another transaction has locked the key; nothing was changed');
 }
 
 /** Wraps a caller that is not itself a PendingRequest. */

@@ -28,7 +28,7 @@ const MAX_SHARED_REQUESTS = 32;
 const MAX_SHARED_KEYS = 1_024;
 /** An EVAL carries the text of its script, which has 40 KB in BullMQ. */
 const MAX_SHARED_BYTES = LIMITS.maxTransactionBytes;
-/** An attempt that waits longer for a partition releases its other locks. The time doubles with each attempt. */
+/** An attempt that waits longer for a partition releases its other locks. The time doubles with each timeout. */
 const FIRST_LOCK_TIMEOUT_MS = 1_000;
 /** Each attempt may have a message in flight to every partition, so only this many run at a time. */
 const MAX_ATTEMPTS = 16;
@@ -62,7 +62,7 @@ export class Coordinator {
   private readonly staged: Lane = { freeSlots: Infinity, waitingForSlot: [] };
   private readonly running = new Set<string>();
   private lastSerial = 0;
-  /** The number of programs that wait for a staged batch. */
+  /** The number of programs that wait before they ask for a locked key again. */
   private lockedOut = 0;
 
   constructor(deps: PartitionServiceDeps, service: Serving, resolver: Resolver, local: BatchReads) {
@@ -117,13 +117,14 @@ export class Coordinator {
     // The time in a queue does not count, or the backlog of one node would starve the queues of the others.
     const ageMs = this.wallMs();
     let failedMs: number | undefined;
+    let timeouts = 0;
     for (let tries = 0; ; tries++) {
       if (transactions.gate.isClosed && first.mode === 'write') await transactions.gate.untilOpen();
       if (lane.freeSlots-- <= 0) await new Promise<void>((resolve) => lane.waitingForSlot.push(resolve));
       if (claim !== undefined) await claim.acquire();
       const batch = all.filter(({ pending }) => !pending.settled);
       const startMs = scheduler.nowMs();
-      const next = await this.attempt({ ...first, ageMs }, batch, tries, copyHorizonMs(failedMs), claim);
+      const next = await this.attempt({ ...first, ageMs }, batch, timeouts, copyHorizonMs(failedMs), claim);
       claim?.release();
       failedMs = Math.max(failedMs ?? 0, scheduler.nowMs() - startMs);
       lane.freeSlots++;
@@ -133,12 +134,15 @@ export class Coordinator {
       if (next === 'separate' || next === 'done') return;
       if (next === 'conflict' || next === 'unavailable')
         transactions.metrics.counter('transactionAborts', { reason: next }).add();
+      if (next === 'unavailable') timeouts++;
+      // An older transaction has advanced instead, and this one ages until it wins.
+      if (next === 'conflict' && claim === undefined) onLockWait(batch, scheduler.nowMs());
       if (next === 'conflict' && first.mode === 'mark') return this.enqueue(first, 'read');
       // The others of their queue may not need the key or partition that they have to wait for.
       if (next !== 'conflict' && onProgress !== undefined)
         return batch.forEach((queued) => void queued.complete([queued]));
       if (next === 'locked' || next === 'reserved') {
-        await (next === 'locked' ? this.waitForBatch(batch) : this.waitForBlockedClients(batch, tries));
+        await (next === 'locked' ? this.waitForLocks(batch) : this.waitForBlockedClients(batch, tries));
         continue;
       }
       await new Promise<void>((resolve) => {
@@ -148,10 +152,10 @@ export class Coordinator {
     }
   }
 
-  /** Many waiting programs ask less often, so that they leave the CPU to the batch. */
-  private async waitForBatch(programs: readonly QueuedProgram[]): Promise<void> {
+  /** Many waiting programs ask less often, so that they leave the CPU to the holder of the locks. */
+  private async waitForLocks(programs: readonly QueuedProgram[]): Promise<void> {
     const { scheduler } = this.deps;
-    for (const { pending } of programs) pending.onLockWait(scheduler.nowMs());
+    onLockWait(programs, scheduler.nowMs());
     const delayMs = Math.min(BACKOFF_MS + 4 * this.lockedOut++, MAX_LOCKED_BACKOFF_MS);
     await new Promise<void>((resolve) => scheduler.after(delayMs, resolve));
     this.lockedOut--;
@@ -168,7 +172,7 @@ export class Coordinator {
   private async attempt(
     home: QueuedProgram & { readonly ageMs: number },
     batch: readonly QueuedProgram[],
-    tries: number,
+    timeouts: number,
     horizonMs: number,
     claim: ExecutionClaim | undefined,
   ): Promise<Next> {
@@ -187,7 +191,7 @@ export class Coordinator {
       mode,
       homeKey: request.key,
       seed: (ageMs + partition * 2 ** 24) * 1024 + (this.lastSerial % 1024),
-      lockTimeoutMs: Math.min(FIRST_LOCK_TIMEOUT_MS * 2 ** tries, LIMITS.defaultRequestTimeoutMs),
+      lockTimeoutMs: Math.min(FIRST_LOCK_TIMEOUT_MS * 2 ** timeouts, LIMITS.defaultRequestTimeoutMs),
       waitedMs: waitedMsOf(first.pending, scheduler),
       routes,
       engine,
@@ -262,12 +266,14 @@ function failAll(batch: readonly QueuedProgram[], error: DcacheError): Next {
   return 'done';
 }
 
+function onLockWait(programs: readonly QueuedProgram[], nowMs: number): void {
+  for (const { pending } of programs) if (!pending.settled) pending.onLockWait(nowMs);
+}
+
 async function completeNext(waiting: QueuedProgram[]): Promise<readonly QueuedProgram[]> {
   const batch = waiting.splice(0, sharingCount(waiting));
   // No program times out in a queue that advances.
-  await batch[0]?.complete(batch, (nowMs) => {
-    for (const { pending } of [...batch, ...waiting]) if (!pending.settled) pending.onLockWait(nowMs);
-  });
+  await batch[0]?.complete(batch, (nowMs) => onLockWait([...batch, ...waiting], nowMs));
   return batch;
 }
 

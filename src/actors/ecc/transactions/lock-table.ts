@@ -35,6 +35,8 @@ export interface Grant extends Contender {
   /** When to ask the home partition whether the attempt still runs, on the monotonic clock. */
   queryAtMs: number;
   waiters: Waiter[];
+  /** When it was first found to have waiters, on the monotonic clock. */
+  contendedAtMs: number | undefined;
 }
 
 export interface Waiter {
@@ -75,6 +77,7 @@ export class LockTable {
       intent: undefined,
       queryAtMs: 0,
       waiters: [],
+      contendedAtMs: undefined,
     };
     this.grants.set(id, grant);
     if (batch !== undefined) this.batches = [...this.batches, grant];

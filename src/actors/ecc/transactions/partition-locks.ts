@@ -8,12 +8,12 @@ import { isScripted } from '../../../core/store/scripts.js';
 import { keyLocked, type PendingRequest } from '../../data/pending-request.js';
 import type { PartitionServiceDeps } from '../partition/partition-deps.js';
 import { inheritedBatches } from './batch-grant.js';
-import { type Grant, isOlder, LockTable } from './lock-table.js';
+import { type Grant, isOlder, LockTable, type Waiter } from './lock-table.js';
 import type { MessageOf } from './messages.js';
 import { decodeRecord } from './records.js';
 import type { RequestSteps } from './transaction-deps.js';
 
-/** Requests stop waiting beyond their deadlines for a batch that has not advanced for this long. */
+/** Requests stop waiting beyond their deadlines for a transaction that has not advanced for this long. */
 const STALLED_MS = LIMITS.defaultRequestTimeoutMs;
 
 export class PartitionLocks {
@@ -100,9 +100,10 @@ export class PartitionLocks {
   forgetSettled(): void {
     if (this.flushes.length > 0) this.flushes = this.flushes.filter(({ settled }) => !settled);
     for (const grant of this.restored?.grants.values() ?? []) {
-      if (grant.waiters.length > 0) grant.waiters = grant.waiters.filter(({ request }) => !request.settled);
-      if (this.isAdvancing(grant))
-        for (const { request } of grant.waiters) request.onLockWait(this.deps.scheduler.nowMs());
+      if (grant.waiters.length === 0) continue;
+      grant.waiters = grant.waiters.filter(({ request }) => !request.settled);
+      const nowMs = this.deps.scheduler.nowMs();
+      for (const { request } of this.waitersThatMayRetry(grant, nowMs)) request.onLockWait(nowMs);
     }
   }
 
@@ -115,6 +116,17 @@ export class PartitionLocks {
 
   private isBusy(key: Uint8Array): boolean {
     return this.steps.isUsedByLongScript(key) || this.flushes.some((flush) => isDeleting(flush, key));
+  }
+
+  /**
+   * Returns the waiters that need not time out, because the grant is not stuck (I55). A coordinator could not tell a
+   * lock request that timed out from a partition that is down.
+   */
+  private waitersThatMayRetry(grant: Grant, nowMs: number): readonly Waiter[] {
+    if (grant.batch !== undefined) return this.isAdvancing(grant) ? grant.waiters : [];
+    grant.contendedAtMs ??= nowMs;
+    if (nowMs - grant.contendedAtMs >= STALLED_MS || !this.deps.features().stagedBatches) return [];
+    return grant.waiters.filter(({ ageMs }) => ageMs > 0);
   }
 
   private isAdvancing({ batch }: Grant): boolean {

@@ -52,6 +52,19 @@ test('waiters respect an intent, and then go in order of age behind plain reques
   expect(get.outcome).toMatchObject({ value });
 });
 
+test('a lock request is returned before its deadline, unless the holder is stuck', () => {
+  const waitAlmostUntilDeadline = (id: string): unknown => {
+    const waiter = lock(id, 2);
+    Object.assign(waiter.pending, { timeoutMs: 1_000, deadlineMs: served.scheduler.nowMs() + 400 });
+    served.service.forgetSettled();
+    return waiter.outcome;
+  };
+  lock('holder', 1);
+  expect(waitAlmostUntilDeadline('first')).toMatchObject({ code: 'KEY_LOCKED' });
+  served.scheduler.hold(5_000);
+  expect(waitAlmostUntilDeadline('second')).toBeUndefined();
+});
+
 test('a vote waits for the commit of its intent', () => {
   const vote = prepare('t', lock('t'));
   expect(vote.outcome).toBeUndefined();
