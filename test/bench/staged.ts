@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- staged [ecc|raft] [PATTERN]` sends batches of 50 MB to three new nodes each. It measures the longest
- * GET of unrelated keys meanwhile, and the largest growth of a node's resident memory.
+ * `npm run bench -- staged [ecc|raft] [PATTERN]` sends batches of 50 MB, and elements of 16 MiB, to three new nodes each.
+ * It measures the longest GET of unrelated keys meanwhile, and the largest growth of a node's resident memory.
  */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -10,6 +10,7 @@ import { Redis } from 'ioredis';
 import { startDcache } from './redis/systems.js';
 
 const MB = 1e6;
+const ELEMENT_BYTES = 16 * 1024 ** 2;
 const [mode = 'ecc', pattern = ''] = process.argv.slice(2);
 
 const encode = (words: readonly string[]): string =>
@@ -26,6 +27,11 @@ const BATCHES: Readonly<Record<string, () => string[][]>> = {
   'MULTI with 1,000 SETs': () => sets(1_000),
   'MULTI with 50,000 SETs': () => sets(50_000),
   'RPUSH of 50,000 elements': () => [['RPUSH', 'key:0', ...times(50_000, () => 'v'.repeat(1_000))]],
+  'HSET and HGET of 16 MiB': () => [
+    ['HSET', 'key:0', 'field', 'v'.repeat(ELEMENT_BYTES)],
+    ['HGET', 'key:0', 'field'],
+  ],
+  'ZADD of 16 MiB': () => [['ZADD', 'key:0', '1', 'v'.repeat(ELEMENT_BYTES)]],
 };
 
 function residentBytes(pid: number, field: 'VmRSS' | 'VmHWM'): number {
