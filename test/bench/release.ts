@@ -76,12 +76,17 @@ async function alternate(own: System, other: System, load: Load, windows: number
 }
 
 /** Returns the windows of each load. */
-async function measurePair(program: string, loads: readonly Load[]): Promise<readonly (readonly Micros[])[]> {
+async function measurePair(
+  program: string,
+  loads: readonly Load[],
+  isOwnFirst: boolean,
+): Promise<readonly (readonly Micros[])[]> {
   const mode = flags.mode === 'raft' ? 'raft' : 'ecc';
   const started: System[] = [];
   try {
-    for (const each of [undefined, program]) started.push(await startDcache(mode, undefined, each));
-    const [own, other] = started as [System, System];
+    for (const each of isOwnFirst ? [undefined, program] : [program, undefined])
+      started.push(await startDcache(mode, undefined, each));
+    const [own, other] = (isOwnFirst ? started : started.toReversed()) as [System, System];
     for (const system of started) await microsPerRequest(system, loadOf('set', '8x16'), undefined);
     // The compiler needs more requests than a single connection sends in the warm-up.
     for (const operation of ['set', 'get'] as const) await alternate(own, other, loadOf(operation, '4x4'), 8);
@@ -99,7 +104,7 @@ async function measurePair(program: string, loads: readonly Load[]): Promise<rea
 const loads = flags.loads.split(',').flatMap((form) => [loadOf('set', form), loadOf('get', form)]);
 const program = await programOf(flags.against);
 const pairs: (readonly (readonly Micros[])[])[] = [];
-while (pairs.length < Number(flags.pairs)) pairs.push(await measurePair(program, loads));
+while (pairs.length < Number(flags.pairs)) pairs.push(await measurePair(program, loads, pairs.length % 2 === 0));
 for (const [i, { shape, connections, depth }] of loads.entries()) {
   const windows = pairs.map((pair) => pair[i] ?? []);
   const { ratio, low, high } = estimateRatio(
