@@ -39,7 +39,7 @@ export interface HeartbeatMonitorDeps {
   readonly incarnation: number;
   /** The term in which this node is leader. */
   readonly term: number;
-  readonly raft: Pick<RaftStateMachine, 'propose' | 'readIndex' | 'status' | 'patience'>;
+  readonly raft: Pick<RaftStateMachine, 'propose' | 'readIndex' | 'status' | 'timeoutFactor'>;
   readonly scheduler: Scheduler;
   /** The interval between quorum checks if Raft sends no heartbeats. */
   readonly latestMs: number;
@@ -72,8 +72,8 @@ export class HeartbeatMonitor {
   readonly drains: NodeDrains;
   private readonly observer: NodeObserver;
   /** The pending quorum checks, oldest first. Raft steps down long before many accumulate. */
-  private questions: { readonly sequence: number; readonly askedMs: number }[] = [];
-  private lastQuestion = 0;
+  private confirmations: { readonly sequence: number; readonly askedMs: number }[] = [];
+  private lastConfirmation = 0;
   /** The last log index when this node became the leader. */
   private readonly firstIndex: number;
   private quorumContactMs = Number.NEGATIVE_INFINITY;
@@ -99,7 +99,7 @@ export class HeartbeatMonitor {
       groupsPerNode,
       leadsSinceMs: nowMs,
       term: deps.term,
-      patience: deps.raft.patience,
+      timeoutFactor: deps.raft.timeoutFactor,
       members: deps.members,
       workers: deps.workers,
       clusterVersion: deps.clusterVersion,
@@ -162,9 +162,9 @@ export class HeartbeatMonitor {
   onReadState({ context }: ReadState): void {
     const { incarnation, term } = this.deps;
     const sequence = sequenceOfContactContext(context, incarnation, term);
-    const answered = this.questions.find((question) => question.sequence === sequence);
+    const answered = this.confirmations.find((confirmation) => confirmation.sequence === sequence);
     if (answered === undefined) return;
-    this.questions = this.questions.filter((question) => question.sequence > answered.sequence);
+    this.confirmations = this.confirmations.filter((confirmation) => confirmation.sequence > answered.sequence);
     this.quorumContactMs = answered.askedMs;
   }
 
@@ -188,8 +188,8 @@ export class HeartbeatMonitor {
 
   private askQuorum(): void {
     const { raft, incarnation, term, scheduler } = this.deps;
-    const sequence = ++this.lastQuestion;
-    this.questions.push({ sequence, askedMs: scheduler.nowMs() });
+    const sequence = ++this.lastConfirmation;
+    this.confirmations.push({ sequence, askedMs: scheduler.nowMs() });
     raft.readIndex(encodeContactContext(incarnation, term, sequence));
   }
 
@@ -235,7 +235,7 @@ function inShort(command: MapCommand): LogFields {
         change: command.type,
         group: command.group,
         survivors: command.survivors.map(({ nodeId }) => nodeId).join(' '),
-        emptied: command.beginners.map(({ nodeId }) => nodeId).join(' '),
+        emptied: command.emptyMembers.map(({ nodeId }) => nodeId).join(' '),
         ...(command.rollBack && { rolledBackTo: command.rollBack.joinIndexes.join(' ') }),
       };
     case 'resume':

@@ -147,8 +147,8 @@ export class RaftStateMachine {
   }
 
   /** The factor by which the election timeout is currently stretched. */
-  get patience(): number {
-    return this.raw.patience;
+  get timeoutFactor(): number {
+    return this.raw.timeoutFactor;
   }
 
   /** Processes messages from peers. */

@@ -42,7 +42,7 @@ export class Recovery implements Rebuilder {
   private readonly records: RecordReads;
   private readonly recordCache: RecordCache;
   private readonly deps: GroupDeps;
-  private readonly questions: ShardFetcher;
+  private readonly fetcher: ShardFetcher;
   private readonly reads: DegradedReads;
   private readonly background: BackgroundRebuild;
   private readonly sweep: LossSweep;
@@ -58,7 +58,7 @@ export class Recovery implements Rebuilder {
     const { id } = group;
     this.deps = deps;
     this.group = group;
-    const questions = new ShardFetcher({
+    const fetcher = new ShardFetcher({
       group: id,
       memory,
       scheduler,
@@ -69,7 +69,7 @@ export class Recovery implements Rebuilder {
       self,
       group: id,
       replica,
-      questions,
+      fetcher,
       solver,
       scheduler,
       k,
@@ -88,7 +88,7 @@ export class Recovery implements Rebuilder {
       k,
       replica,
       codec,
-      questions,
+      fetcher,
       solver,
       rebuilder: reads,
       buffers,
@@ -109,7 +109,7 @@ export class Recovery implements Rebuilder {
     const cache = (this.recordCache = new RecordCache(memory));
     this.records = new RecordReads({ replica, ranges, segments: reads, cache, memory, scheduler, metrics, logger });
     this.replica = replica;
-    this.questions = questions;
+    this.fetcher = fetcher;
     this.reads = reads;
     this.scrubbed = {
       group: id,
@@ -160,7 +160,7 @@ export class Recovery implements Rebuilder {
     this.needed.add(name);
     const segment = this.replica.state(position)?.store.table.maybe(number);
     if (segment !== undefined) this.reads.cache.awaited.add(segment);
-    this.rebuild(position, [number], 'patient')
+    this.rebuild(position, [number], 'background')
       .then(
         // Waiters resume now, because under memory pressure the segment may be dropped in the next iteration.
         () => this.deps.pump(),
@@ -183,7 +183,7 @@ export class Recovery implements Rebuilder {
   onReply(from: GroupMember, reply: ShardReply): void {
     const bytes = reply.data.reduce((sum, shard) => sum + shard.bytes.length, reply.parity?.bytes.length ?? 0);
     this.deps.metrics.counter('degradedBytes', { from: 'segment' }).add(bytes);
-    this.questions.onReply(from, reply);
+    this.fetcher.onReply(from, reply);
   }
 
   /** Makes the segments that this node, as primary, has folded but still holds raw evictable like rebuilt ones. */
@@ -193,13 +193,13 @@ export class Recovery implements Rebuilder {
 
   onMap(group: Group): void {
     this.group = group;
-    this.questions.onMembers(othersInSync(group, this.deps.spec.self), group.joining);
+    this.fetcher.onMembers(othersInSync(group, this.deps.spec.self), group.joining);
     this.ranges.onMap(group);
     if (group.joining.length === 0) this.reads.cache.awaited.clear();
     this.sweep.onGroup(group);
   }
 
-  upkeep(): void {
+  maintenance(): void {
     this.recordCache.onTime(this.deps.scheduler.nowMs());
     this.reads.cache.forgetGone();
     this.trimCache();
@@ -208,7 +208,7 @@ export class Recovery implements Rebuilder {
   }
 
   stop(): void {
-    this.questions.stop();
+    this.fetcher.stop();
     this.ranges.stop();
     this.recordCache.clear();
     this.reads.cache.forgetAll();

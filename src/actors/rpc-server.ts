@@ -46,7 +46,7 @@ export interface KvPlane extends Pick<
   readonly currentView: { readonly clusterId: string | undefined; readonly clusterVersion: number } | undefined;
 }
 
-const NOT_TOGETHER =
+const NOT_COLOCATED =
   'the keys of a transaction must be in one hash slot: give them a common hash tag, like {cart:7}items and ' +
   '{cart:7}total';
 
@@ -217,7 +217,11 @@ export class RpcServer {
     }
     if (this.refuses(authContext, request, caller)) return;
     const current = this.inCurrentForm(request);
-    if (isScripted(request) && request.requests.length > 1 && !this.areTogether(request.requests.map(({ key }) => key)))
+    if (
+      isScripted(request) &&
+      request.requests.length > 1 &&
+      !this.areColocated(request.requests.map(({ key }) => key))
+    )
       this.activity.spanningKeys.onRequest(request);
     const asked = this.outcomes.begin(current, caller, authContext.slowLogAddress, FIRST_PAUSE_MS);
     this.plane.ask(current, retryWindowOf(current), false, asked);
@@ -308,7 +312,7 @@ export class RpcServer {
   }
 
   /** Returns whether one log entry can change these keys: they are in the same hash slot, or the cluster is in raft mode. */
-  areTogether(keys: readonly Uint8Array[]): boolean {
+  areColocated(keys: readonly Uint8Array[]): boolean {
     const [first, ...others] = keys;
     if (first === undefined || others.length === 0) return true;
     const slot = slotOf(first);
@@ -360,9 +364,9 @@ export class RpcServer {
       if (
         request.type === 'transaction' &&
         request.script === undefined &&
-        !this.areTogether([...request.unchanged, ...request.requests].map(({ key }) => key))
+        !this.areColocated([...request.unchanged, ...request.requests].map(({ key }) => key))
       ) {
-        throw new DcacheError('INVALID_ARGUMENT', NOT_TOGETHER);
+        throw new DcacheError('INVALID_ARGUMENT', NOT_COLOCATED);
       }
       return false;
     } catch (error) {

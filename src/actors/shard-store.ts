@@ -51,7 +51,7 @@ import { Leave } from './ecc/leave.js';
 import { LoadMeter } from './ecc/load-meter.js';
 import type { LocalGroups } from './ecc/local-groups.js';
 import { MapLog } from './ecc/map-log.js';
-import { freeBytesOf, statsOf, underCap } from './ecc/memory-stats.js';
+import { freeBytesOf, statsOf, underLimit } from './ecc/memory-stats.js';
 import { openGroups, type ShardStoreParts } from './ecc/open-groups.js';
 import type { PartitionService } from './ecc/partition/partition-service.js';
 import { partitionsToCut } from './ecc/partition/partitions-to-cut.js';
@@ -128,7 +128,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       maxBytes: layout.fragmentAboveBytes,
       view: () => this.currentView,
       stores: () => this.stores,
-      submit: (requests, onTaken) => deps.submit(requests, onTaken),
+      submit: (requests, onHandled) => deps.submit(requests, onHandled),
     });
     this.captures = new Captures({
       scheduler,
@@ -147,7 +147,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       scheduler,
       isAtRest: () => this.isAtRest,
       onTick: (lateMs) => this.guarded(() => this.tick(lateMs)),
-      onUpkeep: () => this.guarded(() => this.upkeep()),
+      onMaintenance: () => this.guarded(() => this.maintenance()),
     });
   }
 
@@ -340,7 +340,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     const damaged = (this.groups?.damaged ?? []).map(({ group }) => group);
     const lostGroups = [...new Set([...this.troubles.lostGroups, ...damaged])].sort((a, b) => a - b);
     const { led: partitionsLed = 0, transfers = [], candidateBytes = 0 } = this.groups ?? {};
-    const memory = underCap(this.memory, this.deps.memoryRules.maxBytes);
+    const memory = underLimit(this.memory, this.deps.memoryRules.maxBytes);
     const refillPauseMs = this.resyncWatch.backoff.leftMs(this.deps.scheduler.nowMs());
     const sums = { partitionsLed, candidateBytes, refillPauseMs, mostPlaces: this.mostPlaces };
     return { map, mapIndex, incarnation, leaseLeftMs, lostGroups, transfers, memory, ...sums };
@@ -439,7 +439,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     this.checkpoints?.takeSetting();
     this.troubles.onMap(map);
     if (hasChanged) {
-      this.memory?.onPlaces(shardCountsOf(map, this.deps.self.nodeId));
+      this.memory?.onPositions(shardCountsOf(map, this.deps.self.nodeId));
       this.maybeOpenGroups();
     }
     if (hasChanged || !this.restoredImages.isSettled) this.groups?.onMap(map, index);
@@ -478,7 +478,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       onReportDue: () => this.report(),
     };
     const { groups, memory, pace } = openGroups(this.deps, parts, clusterId, this.map);
-    memory.resync.tryRaiseLimit = () => this.resyncWatch.tryRaiseCap(memory, true);
+    memory.resync.tryRaiseLimit = () => this.resyncWatch.tryRaiseLimit(memory, true);
     this.memory = memory;
     this.pace = pace;
     this.groups = groups;
@@ -557,11 +557,11 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   }
 
   /** Runs the maintenance that can wait for a few ticks: expiry, cleaning and releasing what is no longer needed. */
-  private upkeep(): void {
+  private maintenance(): void {
     this.meter.check(this.deps.scheduler.nowMs(), () => this.groups?.loads ?? []);
     this.report();
     this.maybeHaveLeft();
-    this.groups?.upkeep();
+    this.groups?.maintenance();
     this.resyncWatch.maybeLogEviction(this.memory);
     this.checkpoints?.step();
     if (this.checkpoints?.isAwaitingDisk === true) this.ticks.stir();

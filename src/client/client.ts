@@ -34,7 +34,7 @@ import {
   nearCacheBytes,
   type SetOptions,
   timeOf,
-  wholeBigInt,
+  toBigInteger,
 } from './options.js';
 import { Requester } from './requester.js';
 import { type BytesKeys, keyOf, scanEntries, type ScanItem, type ScanOptions } from './scan.js';
@@ -291,13 +291,13 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
    * @param by A bigint or a safe integer (Number.isSafeInteger).
    */
   async increment(key: Key, by: bigint | number = 1n, options?: CallOptions): Promise<bigint> {
-    const request = { type: 'increment', key: encodeKey(key), delta: wholeBigInt(by) } as const;
+    const request = { type: 'increment', key: encodeKey(key), delta: toBigInteger(by) } as const;
     return (await this.requester.execute(request, options)).value;
   }
 
   /** Works like `increment`, but subtracts. */
   async decrement(key: Key, by: bigint | number = 1n, options?: CallOptions): Promise<bigint> {
-    return this.increment(key, -wholeBigInt(by), options);
+    return this.increment(key, -toBigInteger(by), options);
   }
 
   /**

@@ -17,7 +17,7 @@ type WriteOption = (typeof WRITE_OPTIONS)[number];
 
 /** The options that in-place writes do not support, although a caller might expect them to. */
 const IN_PLACE: readonly WriteOption[] = ['ttlMs', 'endsAt', 'nx', 'xx', 'ifVersion', 'onlyIf'];
-const NOT_TAKEN: Partial<Record<KvRequest['type'], readonly WriteOption[]>> = {
+const UNSUPPORTED: Partial<Record<KvRequest['type'], readonly WriteOption[]>> = {
   set: ['onlyIf'],
   delete: ['onlyIf'],
   increment: IN_PLACE,
@@ -85,12 +85,12 @@ export function checkCallOptions(type: KvRequest['type'], options: unknown): voi
       typeof options === 'function' ? 'the method returns a promise' : 'options are named, like { ttlMs: 1000 }';
     throw new DcacheError('INVALID_ARGUMENT', `${kindOf(options)} was passed instead of an options object; ${example}`);
   }
-  const notTaken = NOT_TAKEN[type];
+  const unsupported = UNSUPPORTED[type];
   for (const name in options) {
     const value: unknown = (options as Record<string, unknown>)[name];
     if (value === undefined) continue;
     if (!KNOWN.has(name)) throw unknownOption('INVALID_ARGUMENT', name, OPTION_ALIASES, [...KNOWN]);
-    if (notTaken !== undefined && value !== false && notTaken.some((other) => other === name)) {
+    if (unsupported !== undefined && value !== false && unsupported.some((other) => other === name)) {
       const instead = name === 'ttlMs' ? '; call expire for it' : '';
       throw new DcacheError('INVALID_ARGUMENT', `${type} does not take ${name}${instead}`);
     }

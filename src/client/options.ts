@@ -180,7 +180,7 @@ function timeoutMessage(timeoutMs: number): string {
 }
 
 /** Converts an increment to a bigint. Throws INVALID_ARGUMENT for a number that is not a safe integer. */
-export function wholeBigInt(by: bigint | number): bigint {
+export function toBigInteger(by: bigint | number): bigint {
   if (typeof by === 'bigint') return by;
   if (Number.isSafeInteger(by)) return BigInt(by);
   const given = typeof by === 'number' ? String(by) : kindOf(by);

@@ -8,7 +8,7 @@ import {
   conditionOf,
   encodeKey,
   lifetimeOf,
-  wholeBigInt,
+  toBigInteger,
   type CallOptions,
   type DeleteOptions,
   type Key,
@@ -87,7 +87,7 @@ export class Transaction<V, Results extends readonly unknown[] = [], Json = IfAn
 
   /** Adds an increment. Its result is the new value. */
   increment(key: Key, by: bigint | number = 1n): Transaction<V, [...Results, bigint | DcacheError]> {
-    return this.step({ type: 'increment', key: encodeKey(key), delta: wholeBigInt(by) }, ({ value }) => value);
+    return this.step({ type: 'increment', key: encodeKey(key), delta: toBigInteger(by) }, ({ value }) => value);
   }
 
   /** Adds an append. Its result is the new length of the value in bytes. */

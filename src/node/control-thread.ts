@@ -79,7 +79,7 @@ async function createControlActor(
   const guard = new ConnectionLimit(options.maxConnections).guard(
     security.guardNodes({ protocols: ['h2'], refusal: '' }),
   );
-  const server = new PeerServer(logger, (nodeIdentity) => transport.onGreeted(nodeIdentity), guard);
+  const server = new PeerServer(logger, (nodeIdentity) => transport.onHandshake(nodeIdentity), guard);
   try {
     await server.listen(controlListen);
   } catch (error) {

@@ -129,7 +129,7 @@ export class EccPlane implements NodePlane {
       memoryRules: deps.settings.memoryRules,
       minReplicas: () => deps.settings.minReplicas,
       pausedSinceMs: () => deps.settings.pausedSinceMs,
-      tryRaiseCap: (neededBytes, isResyncing) => this.tryRaiseCap(neededBytes, isResyncing),
+      tryRaiseLimit: (neededBytes, isResyncing) => this.tryRaiseLimit(neededBytes, isResyncing),
       code: { k, m },
       scrubIntervalMs: settings.scrubIntervalMs,
       rebuildDelayMs: settings.rebuildDelayMs,
@@ -197,7 +197,7 @@ export class EccPlane implements NodePlane {
     await this.persistence.folder.close();
   }
 
-  private tryRaiseCap(neededBytes: number, isResyncing: boolean): boolean {
+  private tryRaiseLimit(neededBytes: number, isResyncing: boolean): boolean {
     const { config, logger } = this.deps;
     if (this.deps.settings.overrides.maxmemory !== undefined) return false;
     const rules = config.memoryRules;

@@ -57,7 +57,7 @@ export interface NodePlaneDeps {
   /** Returns the control actor, or undefined until the control thread is up. */
   readonly control: () => ActorRef<ControlActor> | undefined;
   /** Sends the frequent one-way messages to the control actor. Entries are handed over. */
-  readonly submit: (requests: ControlRequests, onTaken: () => void) => void;
+  readonly submit: (requests: ControlRequests, onHandled: () => void) => void;
   readonly report: (report: DataReport) => void;
   /** Prints a line for the operator who is waiting for the node to start or stop. */
   readonly print: (line: string) => void;

@@ -158,7 +158,7 @@ export class Node {
       memory: this.memory,
       workingMemory,
       control: () => this.control?.ref,
-      submit: (requests, onTaken) => this.control?.tell('submit', forAnotherThread(requests), onTaken),
+      submit: (requests, onHandled) => this.control?.tell('submit', forAnotherThread(requests), onHandled),
       report: (report) => this.control?.tell('report', report),
       print: (line) => listener.onProgress?.(line),
       onFailure: (error) => this.fail(error),

@@ -222,9 +222,9 @@ export class AuthContext {
     const { access } = this;
     const user = access.userOf(name);
     // Any password is accepted then.
-    const isFree = access.isOpen || user?.needsNoPassword === true;
-    const proof = isFree ? undefined : await access.logins.check(user, name, password, this.options.from);
-    if (!isFree && proof === undefined) {
+    const isUnrestricted = access.isOpen || user?.needsNoPassword === true;
+    const proof = isUnrestricted ? undefined : await access.logins.check(user, name, password, this.options.from);
+    if (!isUnrestricted && proof === undefined) {
       throw new DcacheError('NOT_AUTHENTICATED', `the user "${name}" does not exist, or the password is wrong`);
     }
     this.login = { name, proof };
@@ -235,7 +235,7 @@ export class AuthContext {
   }
 
   get needsLogin(): boolean {
-    return !this.isFree() && !this.mustWait && this.user === undefined;
+    return !this.isUnrestricted() && !this.mustWait && this.user === undefined;
   }
 
   /** Whether the client's permissions are not known yet. */
@@ -248,7 +248,7 @@ export class AuthContext {
    * throws only for the admin role, with NO_LEADER; requests for keys wait instead (`check`).
    */
   may(role: Role): void {
-    if (this.isFree() || (this.mustWait && role !== 'admin')) return;
+    if (this.isUnrestricted() || (this.mustWait && role !== 'admin')) return;
     if (this.mustWait) throw notCaughtUp();
     const user = this.known();
     if (!hasRole(user, role)) throw notAllowed(user, role);
@@ -266,20 +266,20 @@ export class AuthContext {
    * must wait.
    */
   check(request: KvRequest): void {
-    if (this.isFree()) return;
+    if (this.isUnrestricted()) return;
     const refusal = refusalOf(this.known(), request);
     if (refusal !== undefined) throw refusal;
   }
 
   /** Returns the entries whose keys the client may see. Throws NOT_AUTHENTICATED if it is not logged in. */
   visible<Entry extends { readonly key: Uint8Array }>(entries: readonly Entry[]): readonly Entry[] {
-    const user = this.isFree() ? undefined : this.known();
+    const user = this.isUnrestricted() ? undefined : this.known();
     if (user === undefined || user.prefixes.length === 0) return entries;
     return entries.filter(({ key }) => mayUse(user, key));
   }
 
   /** Returns whether no user's permissions restrict the client. */
-  isFree(): boolean {
+  isUnrestricted(): boolean {
     const { identity, needsUser } = this.options;
     return identity.node === 'proven' || (this.access.isOpen && needsUser !== true);
   }

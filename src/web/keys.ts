@@ -67,11 +67,11 @@ async function orReason(answer: Promise<readonly Child[]>): Promise<readonly Chi
   }
 }
 
-async function ask<Answer extends ShownKey | ShownKeys>(path: string, question: object): Promise<Answer> {
+async function ask<Answer extends ShownKey | ShownKeys>(path: string, query: object): Promise<Answer> {
   const response = await fetch(new URL(path, location.origin), {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
-    body: JSON.stringify(question),
+    body: JSON.stringify(query),
     signal: AbortSignal.timeout(MAX_WAIT_MS),
   });
   const answer = (await response.json()) as Answer | { readonly error: string };

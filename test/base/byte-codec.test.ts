@@ -14,7 +14,7 @@ test('any 64-bit float is read as it was written', () => {
   );
 });
 
-test('padding leads to the next multiple and is none where one is reached', () => {
+test('padding reaches the next multiple, and is empty at a multiple', () => {
   for (let before = 0; before < 20; before++) {
     const writer = new ByteWriter(16).raw(new Uint8Array(before).fill(7)).align(8);
     expect(writer.length).toBe(Math.ceil(before / 8) * 8);

@@ -118,7 +118,7 @@ async function mainThreadCosts(kernel: XorKernel) {
   const costs = [];
   for (const batch of BATCHES) {
     const jobs = Array.from({ length: batch }, () => makeStripe(code, SEGMENT_BYTES).lost);
-    for (const priority of ['urgent', 'patient'] as const) {
+    for (const priority of ['urgent', 'background'] as const) {
       const runAll = async () => void (await Promise.all(jobs.map((job) => pool.run(job, priority))));
       for (let i = 0; i < 100; i++) await runAll();
       const [before, startMs] = [performance.eventLoopUtilization(), performance.now()];

@@ -17,7 +17,7 @@ import { median } from '../../src/bench/measure/statistics.js';
 import { redisVersion, startRedisServers } from '../../src/bench/rivals/redis.js';
 import { COMMANDS } from '../../src/redis/commands/command-table.js';
 import { requestsOf } from '../../src/redis/exec/direct-command.js';
-import { UNHURRIED } from '../kv-conformance/processes.js';
+import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { CommandsOnAStore } from '../redis/commands/commands-on-a-store.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { eccShape, RS_3_2 } from './ecc/shapes.js';
@@ -211,7 +211,7 @@ async function costs(): Promise<void> {
 
 /** Returns the growth of all stores per member, once it is stable. */
 async function memoryOf(kind: Kind, keys: number, size: number): Promise<number> {
-  const cluster = await ProcessCluster.start(eccShape(RS_3_2), UNHURRIED.ecc);
+  const cluster = await ProcessCluster.start(eccShape(RS_3_2), RELAXED_TIMEOUTS.ecc);
   const clients = cluster.founders.map((id) => new Redis(`redis://${cluster.planOf(id).redis}`));
   const held = async (): Promise<number> => {
     const texts = await Promise.all(clients.map((client) => client.info('memory')));

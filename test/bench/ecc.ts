@@ -40,7 +40,7 @@ const GROUPS: GroupsPlan = {
   code: RS_3_2,
   size: { keyBytes: 16, valueBytes: 150 },
   entries: 1_000_000,
-  capsMib: [640, 1_440],
+  limitsMib: [640, 1_440],
 };
 
 const FULL: BenchPlan = {
@@ -69,7 +69,7 @@ const { values: flags } = parseArgs({
 const wanted = flags.only.split(',');
 const unknown = wanted.find((part) => !PARTS.some((known) => known === part));
 if (unknown !== undefined) {
-  process.stderr.write(`--only takes ${PARTS.join(', ')}; "${unknown}" is none of them\n`);
+  process.stderr.write(`--only takes ${PARTS.join(', ')}; got "${unknown}"\n`);
   process.exit(2);
 }
 

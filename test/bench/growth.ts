@@ -3,11 +3,11 @@
  * fifth of their maximum request rate. It reports what the client sees before, during and after the rebalancing, how
  * long that takes, and what each node holds afterwards. Options:
  *
- *   --keys=100000        of 1 KiB, written before
- *   --rate=500           requests a second, instead of a fifth of what is measured
- *   --code=2+1           instead of 3 + 2
- *   --capacity           instead of all that: how much five nodes take until they refuse a write, and how much ten do after growing
- *   --cap=1024           of a node, in MiB; by default what a node needs for the usual number of groups
+ *   --keys=100000        the number of 1 KiB values that are written first
+ *   --rate=500           a fixed rate in ops/s, instead of a fifth of the measured maximum
+ *   --code=2+1           the erasure code; the default is 3+2
+ *   --capacity           measures instead how much five nodes accept, and how much ten do after growing
+ *   --cap=1024           the memory limit of a node in MiB; the default allows the usual number of groups
  *   --json               one JSON object instead of tables
  */
 import { cpus, freemem } from 'node:os';
@@ -23,7 +23,7 @@ import { capacityTable, nodesTable, phasesTable } from './growth/tables.js';
 const NODES = 5;
 const ADDED = 5;
 /** The memory limit in MiB below which a new cluster has fewer groups than by default (cluster/map/map-planner.ts). */
-const USUAL_CAPS: Readonly<Record<string, number>> = { '3+2': 1440, '2+1': 608 };
+const DEFAULT_LIMIT_MIB: Readonly<Record<string, number>> = { '3+2': 1440, '2+1': 608 };
 /** The benchmark uses only this share of the free memory, so that other processes keep running. */
 const MAX_OF_MEMORY = 0.5;
 
@@ -53,7 +53,7 @@ function refuse(why: string): never {
 
 function numberOf(flag: 'keys' | 'rate' | 'cap', text: string): number {
   const value = Number(text);
-  return value > 0 ? value : refuse(`--${flag} takes a number above 0; "${text}" is none`);
+  return value > 0 ? value : refuse(`--${flag} takes a number above 0; got "${text}"`);
 }
 
 function shapeOf(code: string): ClusterShape {
@@ -82,7 +82,7 @@ async function underLoad(
     await pause(QUIET_MS);
     print(`${ADDED} nodes are added`);
     load.enter('nodes start');
-    const growth = await growBy(cluster, ADDED, () => load.enter('places move'));
+    const growth = await growBy(cluster, ADDED, () => load.enter('rebalancing'));
     load.enter('after');
     await pause(QUIET_MS);
     return { rate, phases: await load.stop(), growth };
@@ -97,24 +97,26 @@ const machine = { cpus: cpus().length, model: cpus()[0]?.model, node: process.ve
 const shape = shapeOf(flags.code);
 
 if (flags.capacity) {
-  const usual = USUAL_CAPS[flags.code] ?? refuse(`with --code=${flags.code} say what --cap is to be`);
-  const capMib = flags.cap === undefined ? usual : numberOf('cap', flags.cap);
-  const needed = (NODES + ADDED) * capMib;
+  const usual = DEFAULT_LIMIT_MIB[flags.code] ?? refuse(`--cap is required with --code=${flags.code}`);
+  const limitMib = flags.cap === undefined ? usual : numberOf('cap', flags.cap);
+  const needed = (NODES + ADDED) * limitMib;
   const allowed = (MAX_OF_MEMORY * freemem()) / 2 ** 20;
   if (needed > allowed) {
     refuse(
-      `${NODES + ADDED} nodes of ${capMib} MiB are more than half of the free memory: choose a smaller --cap, or --code=2+1`,
+      `${NODES + ADDED} nodes of ${limitMib} MiB are more than half of the free memory: choose a smaller --cap, or --code=2+1`,
     );
   }
-  const taken = await measureCapacity({ shape, capMib, added: ADDED }, print);
-  process.stdout.write(flags.json ? `${JSON.stringify({ machine, capMib, taken }, null, 2)}\n` : capacityTable(taken));
+  const taken = await measureCapacity({ shape, limitMib, added: ADDED }, print);
+  process.stdout.write(
+    flags.json ? `${JSON.stringify({ machine, limitMib, taken }, null, 2)}\n` : capacityTable(taken),
+  );
 } else {
   const { rate, phases, growth } = await underLoad(shape);
   if (flags.json) process.stdout.write(`${JSON.stringify({ machine, rate, phases, growth }, null, 2)}\n`);
   else {
     process.stdout.write(`\n${rate} ops/s, half of them sets\n\n${phasesTable(phases)}\n\n`);
     process.stdout.write(
-      `${growth.moves} places moved in ${growth.movingSeconds.toFixed(1)} s\n\n${nodesTable(growth.report)}\n`,
+      `${growth.moves} positions moved in ${growth.movingSeconds.toFixed(1)} s\n\n${nodesTable(growth.report)}\n`,
     );
   }
 }

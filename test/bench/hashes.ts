@@ -6,7 +6,7 @@
 import { cpus } from 'node:os';
 import { Prng } from '../../src/base/prng.js';
 import { median } from '../../src/bench/measure/statistics.js';
-import { NO_CAP } from '../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT } from '../../src/core/store/reclaim/memory-cap.js';
 import { ALWAYS, FOREVER, type KvRequest, isWrite } from '../../src/core/store/requests.js';
 import { accountOf, SegmentKvStore } from '../../src/core/store/segment-kv-store.js';
 
@@ -34,7 +34,7 @@ function ask(store: SegmentKvStore, request: KvRequest): void {
 
 function memoryOf(fieldsEach: number): Record<string, number | string> {
   const store = new SegmentKvStore();
-  store.setMemoryRules({ ...NO_CAP, knowsCollections: true, hasSmallRecords: true });
+  store.setMemoryRules({ ...NO_LIMIT, knowsCollections: true, hasSmallRecords: true });
   for (let at = 0; at < MILLION; at += fieldsEach) {
     if (fieldsEach === 1) ask(store, setString(at));
     for (let from = 0; fieldsEach > 1 && from < fieldsEach; from += FIELDS_PER_REQUEST) {
@@ -61,7 +61,7 @@ function timeOf(store: SegmentKvStore, requestOf: (number: number) => KvRequest,
 
 function costOf(fields: number): Record<string, number | string> {
   const store = new SegmentKvStore();
-  store.setMemoryRules({ ...NO_CAP, knowsCollections: true, hasSmallRecords: true });
+  store.setMemoryRules({ ...NO_LIMIT, knowsCollections: true, hasSmallRecords: true });
   const key = nameOf(0);
   for (let from = 0; from < fields; from += FIELDS_PER_REQUEST) {
     ask(store, setFields(0, from, Math.min(FIELDS_PER_REQUEST, fields - from)));
@@ -78,7 +78,7 @@ function costOf(fields: number): Record<string, number | string> {
 
 function costOfStrings(): Record<string, number | string> {
   const store = new SegmentKvStore();
-  store.setMemoryRules({ ...NO_CAP, knowsCollections: true, hasSmallRecords: true });
+  store.setMemoryRules({ ...NO_LIMIT, knowsCollections: true, hasSmallRecords: true });
   for (let number = 0; number < 10_000; number++) ask(store, setString(number));
   return {
     'set µs': timeOf(store, setString, 10_000),

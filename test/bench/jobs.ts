@@ -100,7 +100,7 @@ async function measure(system: System, what: string, work: () => Promise<unknown
   );
   if (what === 'work') rates.set(system, [...(rates.get(system) ?? []), jobs / (await seconds)]);
   console.log(
-    `${system.name}, ${what}: ${Math.round(jobs / (await seconds))} jobs a second; ${times}${steps.join('')}; longest GET ${Math.round(longestMs)} ms`,
+    `${system.name}, ${what}: ${Math.round(jobs / (await seconds))} jobs/s; ${times}${steps.join('')}; longest GET ${Math.round(longestMs)} ms`,
   );
 }
 
@@ -157,7 +157,7 @@ if (ofRedis.length > 0) {
   const shares = own.map((rate, i) => rate / (ofRedis[i] ?? NaN));
   const spread = `${Math.min(...shares).toFixed(2)} to ${Math.max(...shares).toFixed(2)}`;
   console.log(
-    `worked a second, after the first round: ${Math.round(median(own))} beside ${Math.round(median(ofRedis))}; share ${median(shares).toFixed(2)} (${spread})`,
+    `jobs/s worked after the first round: ${Math.round(median(own))} beside ${Math.round(median(ofRedis))}; share ${median(shares).toFixed(2)} (${spread})`,
   );
 }
 console.log(`${cpus().length} x ${cpus()[0]?.model ?? 'unknown'}, Node ${process.version}`);

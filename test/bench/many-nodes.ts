@@ -3,7 +3,7 @@
  * machine: while idle, after a third of the nodes fail, when they return, and while one node in ten is added. Options:
  *
  *   --nodes=12,30,99,300       one cluster after the other
- *   --groups=4000              of each; by default 40 places a node
+ *   --groups=4000              per cluster; the default gives 40 positions per node
  */
 import { parseArgs } from 'node:util';
 import type { NodeId } from '../../src/base/ids.js';
@@ -46,7 +46,7 @@ for (const nodes of flags.nodes.split(',').map(Number)) {
   print(`a third is lost: ${reported(cluster.run(3_000))}`);
   cluster.start();
   const back = cluster.runUntil(() => cluster.unfinished === 0, LONGEST_MS);
-  print(`it is back, and whole after ${seconds(back.tookMs)}: ${reported(back.work)}`);
+  print(`it is back, and in sync after ${seconds(back.tookMs)}: ${reported(back.work)}`);
   cluster.add(Math.ceil(nodes / 10));
   const isBalanced = (): boolean => cluster.unfinished === 0 && cluster.places[0] - cluster.places[1] <= 2;
   const grown = cluster.runUntil(isBalanced, LONGEST_MS);

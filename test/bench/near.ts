@@ -151,7 +151,7 @@ async function costToWriters(endpoints: readonly string[], holder: ChildProcess)
       await Promise.all([once(holder, 'message'), Promise.resolve(holder.send('hold')), pause(20)]);
   };
   for (const key of KEYS.slice(0, 5_000)) await client.set(key, VALUE);
-  await write('nobody holds its key');
+  await write('no client caches its key');
   await hold();
   await write('another process holds it');
   await hold();

@@ -34,7 +34,7 @@ class Audience {
   readonly system: System;
   private readonly sockets: RedisSocket[] = [];
   private missingBytes = 0;
-  private onAllThere = (): void => undefined;
+  private onAllReceived = (): void => undefined;
 
   constructor(system: System) {
     this.system = system;
@@ -47,7 +47,7 @@ class Audience {
       // Bytes are counted but not parsed, because this process shares the cores with the nodes.
       subscriber.socket.removeAllListeners('data').on('data', ({ length }) => {
         this.missingBytes -= length;
-        if (this.missingBytes === 0) this.onAllThere();
+        if (this.missingBytes === 0) this.onAllReceived();
       });
     }
   }
@@ -59,13 +59,13 @@ class Audience {
     let deliveries = 0;
     while (performance.now() < startMs + seconds * 1000) {
       this.missingBytes = depth * subscribers * MESSAGE_BYTES;
-      const allThere = new Promise<void>((resolve) => (this.onAllThere = resolve));
+      const allReceived = new Promise<void>((resolve) => (this.onAllReceived = resolve));
       publisher.send(batch);
       for (let i = 0; i < depth; i++) {
         const reply = await publisher.reply();
         if (reply !== `:${subscribers}\r\n`) throw new Error(`${this.system.name} has answered ${reply}`);
       }
-      await allThere;
+      await allReceived;
       deliveries += depth * subscribers;
     }
     const micros = (1e6 * (cpuSecondsOf(this.system.pids) - cpuBefore)) / deliveries;

@@ -37,7 +37,7 @@ const { values: flags } = parseArgs({
 const SIZE = { keyBytes: 16, valueBytes: 4096 };
 const entries = Math.floor((Number(flags.mib) * 1024 * 1024) / SIZE.valueBytes);
 if (!(entries > 0)) {
-  process.stderr.write(`--mib takes a number above 0; "${flags.mib}" is none\n`);
+  process.stderr.write(`--mib takes a number above 0; got "${flags.mib}"\n`);
   process.exit(2);
 }
 const LANES = 32;
@@ -49,7 +49,7 @@ const SCENES: Readonly<Record<string, Scene>> = {
 const scenes = flags.only.split(',').map((name) => {
   const scene = SCENES[name];
   if (scene !== undefined) return scene;
-  process.stderr.write(`--only takes names of ${Object.keys(SCENES).join(', ')}; "${name}" is none\n`);
+  process.stderr.write(`--only takes names of ${Object.keys(SCENES).join(', ')}; got "${name}"\n`);
   process.exit(2);
 });
 const print = (line: string): void => void process.stderr.write(`${line}\n`);
@@ -60,7 +60,11 @@ const client = new DcacheClient({ endpoints: cluster.endpoints, codec: bufferCod
 const rows: ReturnRow[] = [];
 try {
   await fill(client, SIZE, 0, entries);
-  await cluster.until('the cluster is whole', async () => isFullyRedundant(await cluster.status('n1')), 60_000);
+  await cluster.until(
+    'the cluster is fully redundant',
+    async () => isFullyRedundant(await cluster.status('n1')),
+    60_000,
+  );
   for (const scene of scenes) {
     const row = await measureReturn(cluster, client, SIZE, entries, 'n2', scene);
     rows.push(row);

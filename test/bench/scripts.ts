@@ -115,4 +115,4 @@ async function measure(mode: Mode): Promise<void> {
 }
 
 for (const mode of ['ecc', 'raft'] as const) if (flags.mode === undefined || flags.mode === mode) await measure(mode);
-process.stdout.write('Throughput (ops/s), and processor time of all nodes for each.\n');
+process.stdout.write('Throughput (ops/s), and CPU time of all nodes for each.\n');

@@ -34,8 +34,8 @@ if (!(entries > 0 && entries < Infinity)) {
 const cluster = await ProcessCluster.start(eccShape(RS_3_2));
 const client = new DcacheClient({ endpoints: cluster.endpoints, codec: bufferCodec, timeoutMs: 20_000 });
 const since = (ms: number): string => ((performance.now() - ms) / 1000).toFixed(1);
-const untilWhole = (): Promise<unknown> =>
-  cluster.until('the cluster is whole', async () => isFullyRedundant(await cluster.status('n1')));
+const untilFullyRedundant = (): Promise<unknown> =>
+  cluster.until('the cluster is fully redundant', async () => isFullyRedundant(await cluster.status('n1')));
 
 /** Returns the bytes that a node has received on its data links since its start. */
 async function receivedBy(id: string): Promise<number> {
@@ -62,7 +62,7 @@ async function stopAndStart(ids: readonly string[]): Promise<string[]> {
   await Promise.all(ids.map((id) => cluster.start(id)));
   await cluster.untilServing();
   const serving = since(startedAtMs);
-  await untilWhole();
+  await untilFullyRedundant();
   const whole = since(startedAtMs);
   const received = (await Promise.all(ids.map(receivedBy))).reduce((sum, bytes) => sum + bytes, 0);
   const { nodes } = await cluster.untilServing();
@@ -72,7 +72,7 @@ async function stopAndStart(ids: readonly string[]): Promise<string[]> {
 
 try {
   await fill(client, size, 0, entries);
-  await untilWhole();
+  await untilFullyRedundant();
   const rows: string[][] = [];
   for (let round = 0; round < Number(flags.rounds); round++) {
     rows.push(await stopAndStart(cluster.founders), await stopAndStart(['n2']));

@@ -24,7 +24,7 @@ export type KvInput =
   | { readonly type: 'get' }
   | { readonly type: 'set'; readonly value: string; readonly condition?: KvCondition | undefined }
   | { readonly type: 'delete'; readonly condition?: KvCondition | undefined }
-  /** Whether the key is there, without its value. */
+  /** Whether the key exists, without its value. */
   | { readonly type: 'inspect' }
   /** `delta` is a 64-bit integer in decimal. A missing key counts as 0. */
   | { readonly type: 'incr'; readonly delta: string }

@@ -13,7 +13,7 @@ export interface PictureOperation {
   readonly essential: boolean;
   /** It could come next where the linearization ends, but does not fit. */
   readonly stuck: boolean;
-  /** Its number in the linearization, if it is there. */
+  /** Its number in the linearization, if it is part of it. */
   readonly number?: number | undefined;
 }
 

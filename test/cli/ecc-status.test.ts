@@ -132,7 +132,7 @@ describe('cluster status', () => {
 
   test('shows which node has too little memory to resync, the remedy, and when it retries', () => {
     const { ecc } = node(3);
-    if (ecc === undefined) throw new Error('a node that is up tells of ecc mode');
+    if (ecc === undefined) throw new Error('a node that is up reports its ecc state');
     const small = node(3, { ecc: { ...ecc, refillPauseMs: 8_000 } });
     const [, line] = statusTable(report([node(1), node(2), small])).split('\n\n');
     expect(line).toBe(
@@ -142,7 +142,7 @@ describe('cluster status', () => {
 
   test('shows that the positions of a removed node wait while no node has memory for them', () => {
     const { ecc } = node(4);
-    if (ecc === undefined) throw new Error('a node that is up tells of ecc mode');
+    if (ecc === undefined) throw new Error('a node that is up reports its ecc state');
     const reported = (mostPlaces: number, clusterVersion: number, isMember = true) =>
       statusTable({
         ...report([

@@ -220,7 +220,7 @@ test('of a key that a file has twice the last value counts, however large the fi
   expect((await dcache(['kv', 'get', 'twice'])).out).toBe('small');
 });
 
-test('several files are loaded one after the other, if all are there', async () => {
+test('several files are loaded one after the other, if all exist', async () => {
   const [fruit, nuts] = [join(cluster.folder, 'fruit.csv'), join(cluster.folder, 'nuts.yaml')];
   writeFileSync(fruit, 'key,value\nfruit,plum\nfruit,cherry\n');
   writeFileSync(nuts, 'nut: almond\n');

@@ -42,15 +42,15 @@ test('a client has a bounded number of requests in flight per node, and those th
     new Promise((resolve) => answer.push(() => resolve(answers(request, timeoutMs))));
   const first = Array.from({ length: LIMITS.maxRequestsPerSession }, (_, i) => client.set(`first ${i}`, 'v'));
   const late = client.set('late', 'v', { timeoutMs: 1_000 });
-  const patient = client.set('patient', 'v');
+  const unbounded = client.set('patient', 'v');
   const refused = expect(late).rejects.toMatchObject({ outcome: 'not-done' });
-  await waitFor('there is no room for more', () => answer.length === first.length);
+  await waitFor('the client is at its limit', () => answer.length === first.length);
   await refused;
   expect(answer.length).toBe(first.length);
   for (const next of answer.splice(0)) next();
   await Promise.all(first);
   await waitFor('the next one arrives', () => answer.length === 1);
   answer[0]?.();
-  await patient;
+  await unbounded;
   expect(node.received.filter(({ type }) => type === 'set')).toHaveLength(first.length + 1);
 });

@@ -27,7 +27,7 @@ async function openNodes(count: number, access?: Access): Promise<readonly OpenN
   const nodes = (await freePorts(count)).map((port) => `127.0.0.1:${port}`);
   const topology = { ...raftTopology(nodes), clusterId: 'c'.repeat(32) };
   const open = async (address: string): Promise<OpenNode> => {
-    const { service } = new FakeCache(() => Promise.reject(new Error('nobody asks')), topology, access);
+    const { service } = new FakeCache(() => Promise.reject(new Error('unexpected request')), topology, access);
     const pubSub = newPubSub(new TopologyUpdates(() => topology), address);
     const server = new ClientServer(service, NO_ADMIN, NULL_LOGGER, undefined, undefined, pubSub);
     await server.listen(address);
@@ -54,7 +54,7 @@ test("applications receive each other's messages, decoded by their codec", async
   const stop = await a?.subscribe('news', (value, channel) => received.push([value, channel]));
   await a?.subscribe({ pattern: 'n*' }, (value, channel) => received.push(['by pattern', value, channel]));
   expect(await b?.publish('news', { price: 7 })).toBe(2);
-  await waitFor('both have heard it', () => received.length === 2);
+  await waitFor('both have received it', () => received.length === 2);
   expect(received).toContainEqual([{ price: 7 }, 'news']);
   expect(received).toContainEqual(['by pattern', { price: 7 }, 'news']);
   await stop?.();
@@ -75,7 +75,7 @@ test('a subscriber moves to another node when its node dies, and learns that it 
   await one?.stop();
   await waitFor('it listens again', () => missed === 1);
   expect(await publisher.publish('news', 'still here')).toBe(1);
-  await waitFor('it has heard that', () => received.length === 1);
+  await waitFor('it has received that', () => received.length === 1);
 });
 
 test('an undecodable message is reported, and a forbidden channel is refused', async () => {
@@ -98,7 +98,7 @@ test('an undecodable message is reported, and a forbidden channel is refused', a
     ({ code }) => reported.push(code),
   );
   await bytes.publish('shop:1', Buffer.from([0xff]));
-  await waitFor('it is told', () => reported.length === 1);
+  await waitFor('it is notified', () => reported.length === 1);
   expect(reported).toEqual(['VALUE_UNREADABLE']);
   await expect(texts.subscribe('bank', () => undefined)).rejects.toMatchObject({ code: 'NOT_ALLOWED' });
   await expect(texts.publish('bank', '1')).rejects.toMatchObject({ code: 'NOT_ALLOWED' });
@@ -130,5 +130,5 @@ test('a message may be large', async () => {
   let received = '';
   await client.subscribe('news', (text) => (received = text));
   expect(await client.publish('news', 'x'.repeat(2_000_000))).toBe(1);
-  await waitFor('it has heard that', () => received.length === 2_000_000);
+  await waitFor('it has received that', () => received.length === 2_000_000);
 });

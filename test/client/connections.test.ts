@@ -43,12 +43,12 @@ test('requests go straight to the leader once a node has named it', async () => 
   const [n1, n2, n3] = await cluster(3, 2);
   const client = clientOf(n1);
   await client.set('a', '1');
-  await waitFor('the client has heard of the leader', () => n3?.sessions === 1 || n1?.sessions === 0);
+  await waitFor('the client knows the leader', () => n3?.sessions === 1 || n1?.sessions === 0);
   await client.set('b', '2');
   expect(await client.get('b')).toBe('2');
   expect(n3?.received.map(({ type }) => type)).toEqual(['set', 'get']);
   expect(n2?.received).toEqual([]);
-  await waitFor('the first connection is given up', () => n1?.sessions === 0);
+  await waitFor('the first connection is closed', () => n1?.sessions === 0);
 });
 
 test('requests follow the leadership when it moves', async () => {
@@ -58,7 +58,7 @@ test('requests follow the leadership when it moves', async () => {
   await client.set('a', '1');
   expect(n1?.received).toHaveLength(1);
   elect(members, 1);
-  await waitFor('the client has heard of the new leader', () => n1?.sessions === 0);
+  await waitFor('the client knows the new leader', () => n1?.sessions === 0);
   await client.set('b', '2');
   expect(n2?.received).toHaveLength(1);
 });

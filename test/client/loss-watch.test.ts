@@ -33,7 +33,7 @@ test('the listeners of a client are called until they are removed', async () => 
   expect(client.on('loss', listener)).toBe(client);
   await client.set('key', 'v');
   node.setTopology(topology(2, 1));
-  await waitFor('the loss is told', () => reported.length === 1);
+  await waitFor('the loss is reported', () => reported.length === 1);
   expect(reported).toEqual([{ groups: [0], lossGenerations: [1] }]);
   client.off('loss', listener);
   node.setTopology(topology(3, 2));

@@ -98,7 +98,7 @@ test("a listener's exception reaches the process, the other listeners are called
   node.setTopology(eccTopology([node.address], 1, [node.address], 1, [0]));
   await client.set('fruit', 'cherry');
   node.setTopology(eccTopology([node.address], 1, [node.address], 2, [1]));
-  await waitFor('the loss is told', () => reported === 1 && thrown.length === 1);
+  await waitFor('the loss is reported', () => reported === 1 && thrown.length === 1);
   expect(thrown).toEqual([error]);
   expect(await client.get('fruit')).toBe('cherry');
 });

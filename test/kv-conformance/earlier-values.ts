@@ -14,7 +14,7 @@ const VALUE_BYTES = 600;
 const LARGE_BYTES = 2 * LIMITS.largeValueBytes + 1;
 
 /** Holds keys that are set in one state of a cluster, for the tests of the next state. */
-export class WhatWasThere {
+export class EarlierValues {
   readonly prefix = freshKey('before');
   readonly entries: [string, string][] = Array.from({ length: KEYS }, (_, i) => [
     `${this.prefix}/${i}`,
@@ -37,7 +37,7 @@ export class WhatWasThere {
   }
 }
 
-export function whatWasThere({ client, bytes, library, redis }: KvContext, before: WhatWasThere): void {
+export function earlierValues({ client, bytes, library, redis }: KvContext, before: EarlierValues): void {
   const { entries, prefix } = before;
   const keys = entries.map(([key]) => key);
   const values = entries.map(([, value]) => value);
@@ -99,13 +99,13 @@ export function whatWasThere({ client, bytes, library, redis }: KvContext, befor
     expect(await client().get(d)).toBe(values[3]);
   });
 
-  test('a large value is whole, and can be made longer', async () => {
+  test('a large value is intact, and can be extended', async () => {
     const found = await bytes().get(before.large, { timeoutMs: 50_000 });
     expect(before.largeValue.equals(found ?? Buffer.alloc(0))).toBe(true);
     expect(await bytes().append(before.large, Buffer.from('!'))).toBe(LARGE_BYTES + 1);
   });
 
-  test('a hash is whole, and its fields can be changed', async () => {
+  test('a hash is intact, and its fields can be changed', async () => {
     expect(await redis().getFields(before.hash, ['field 7'])).toEqual(['value 7']);
     expect(await redis().setFields(before.hash, { 'field 8': 'changed' })).toBe(0);
     expect(await redis().allFields(before.hash)).toEqual({ ...fieldsOfMany(), 'field 8': 'changed' });

@@ -54,7 +54,7 @@ export function lifetimes({ client }: KvContext): void {
     expect(await client().ttl(key)).toBeNull();
   });
 
-  test('keepTtl keeps the time to live, and a key that has none lives for ever', async () => {
+  test('keepTtl keeps the TTL, and a key without one never expires', async () => {
     const key = freshKey();
     await client().set(key, 'v', { ttlMs: LONG_MS });
     await client().set(key, 'w', { keepTtl: true });
@@ -74,7 +74,7 @@ export function lifetimes({ client }: KvContext): void {
     await gone(key);
   });
 
-  test('persist lets a key live for ever, and says whether that changed anything', async () => {
+  test('persist removes the TTL, and reports whether that changed anything', async () => {
     const key = freshKey();
     await client().set(key, 'v', { ttlMs: LONG_MS });
     expect(await client().persist(key)).toBe(true);

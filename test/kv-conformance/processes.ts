@@ -8,7 +8,7 @@ import type { ClusterUnderTest } from './context.js';
  * The suite tests replies, not failure detection. With nodes down, a busy machine that stalls another one for half a
  * second would exceed the fault tolerance.
  */
-export const UNHURRIED: Readonly<Record<Mode, NodeFlags>> = {
+export const RELAXED_TIMEOUTS: Readonly<Record<Mode, NodeFlags>> = {
   raft: { 'election-ticks': '20' },
   ecc: {
     'election-ticks': '20',
@@ -19,7 +19,7 @@ export const UNHURRIED: Readonly<Record<Mode, NodeFlags>> = {
 };
 
 export async function startProcesses(shape: ClusterShape): Promise<ClusterUnderTest> {
-  const cluster = await ProcessCluster.start(shape, UNHURRIED[shape.mode]);
+  const cluster = await ProcessCluster.start(shape, RELAXED_TIMEOUTS[shape.mode]);
   const alive = cluster.founders;
   return {
     nodes: [...cluster.plans.values()],

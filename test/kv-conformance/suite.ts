@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe } from 'vitest';
 import { badInput } from './bad-input.js';
 import { valuesInTheMaking } from './computed-values.js';
 import { ALL, LESS, type ClusterUnderTest, type KvContext } from './context.js';
-import { WhatWasThere, whatWasThere } from './earlier-values.js';
+import { EarlierValues, earlierValues } from './earlier-values.js';
 import { hashes } from './hashes.js';
 import { lifetimes } from './lifetimes.js';
 import { manyKeys } from './many-keys.js';
@@ -71,7 +71,7 @@ export function describeKv(
     });
     for (let down = 1; down <= losses; down++) {
       describe(`with ${down} of its nodes down`, () => {
-        const before = new Map(clientsByProtocol.map((nodeIdentity) => [nodeIdentity, new WhatWasThere()]));
+        const before = new Map(clientsByProtocol.map((nodeIdentity) => [nodeIdentity, new EarlierValues()]));
         beforeAll(async () => {
           for (const [{ text, bytes }, values] of before) await values.set(text, bytes);
           const left = (await cluster?.loseNode()) ?? [];
@@ -81,7 +81,7 @@ export function describeKv(
         for (const [nodeIdentity, values] of before) {
           describe(`what was there before, over ${nodeIdentity.name}`, () => {
             nodeIdentity.skipWhatIsLeftOut();
-            whatWasThere(nodeIdentity.contextOf(LESS), values);
+            earlierValues(nodeIdentity.contextOf(LESS), values);
           });
         }
         for (const nodeIdentity of clientsByProtocol) {

@@ -60,7 +60,7 @@ export interface RunArguments {
   /** At least one. */
   readonly kinds: readonly FaultKind[];
   readonly network: 'proxies' | 'namespaces';
-  readonly wholeBoundMs: number;
+  readonly redundancyBoundMs: number;
   readonly output: string | undefined;
   readonly trace: boolean;
 }
@@ -149,8 +149,8 @@ function parse(args: readonly string[]): Arguments | string {
   if (!Number.isSafeInteger(firstRound) || firstRound < 1) return `--round is an integer from 1, not "${values.round}"`;
   const lengthMs = Number(values.minutes) * 60_000;
   if (!(lengthMs > 0)) return `--minutes is a number above 0, not "${values.minutes}"`;
-  const wholeBoundMs = Number(values['whole-within']) * 1_000;
-  if (!(wholeBoundMs > 0)) return `--whole-within is a number of seconds above 0, not "${values['whole-within']}"`;
+  const redundancyBoundMs = Number(values['whole-within']) * 1_000;
+  if (!(redundancyBoundMs > 0)) return `--whole-within is a number of seconds above 0, not "${values['whole-within']}"`;
   const allAtOnce = values['all-at-once'];
   if (network !== 'proxies' && network !== 'namespaces') return `--network is proxies or namespaces, not "${network}"`;
   const possible = kindsFor(allAtOnce).filter((kind) => network === 'proxies' || KINDS_OF_NAMESPACES.includes(kind));
@@ -158,7 +158,7 @@ function parse(args: readonly string[]): Arguments | string {
   if (typeof kinds === 'string') return kinds;
   const shape = shapeOf(mode, values);
   if (toleratedFailures(shape) < 1) return 'the cluster tolerates no failure; --nodes is at least 3';
-  const plan = { shape, protocol, hasChannels: values.channels, seed, firstRound, lengthMs, wholeBoundMs };
+  const plan = { shape, protocol, hasChannels: values.channels, seed, firstRound, lengthMs, redundancyBoundMs };
   return { type: 'run', run: { ...plan, kinds, network, output, trace } };
 }
 

@@ -25,7 +25,7 @@ test('what is left out has its default', () => {
     seed: 1,
     firstRound: 1,
     lengthMs: 60_000,
-    wholeBoundMs: 90_000,
+    redundancyBoundMs: 90_000,
   });
   expect(runOf('--nodes', '3').shape.code).toEqual({ k: 2, m: 1 });
   expect(runOf('--mode', 'raft', '--minutes', '0.5')).toMatchObject({ shape: { nodes: 3 }, lengthMs: 30_000 });

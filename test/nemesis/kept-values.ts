@@ -79,7 +79,7 @@ async function read(client: DcacheClient, key: string): Promise<{ value: string;
     return await client.getWithVersion(key, { timeoutMs: READ_TIMEOUT_MS });
   } catch (error) {
     const { code, message } = asDcacheError(error);
-    throw new Finding('stuck', `"${key}" cannot be read though the cluster is whole: ${code}, ${message}`);
+    throw new Finding('stuck', `"${key}" cannot be read although the cluster is healthy: ${code}, ${message}`);
   }
 }
 

@@ -30,7 +30,7 @@ export async function expectToPass(
     lengthMs: seconds * 1_000,
     kinds: kindsFor(shape.mode === 'raft'),
     network: 'proxies' as const,
-    wholeBoundMs: MAX_WAIT_MS,
+    redundancyBoundMs: MAX_WAIT_MS,
     output: folder,
     trace: false,
   };

@@ -111,11 +111,11 @@ export class Nemesis {
     }
   }
 
-  private async afford(fault: Fault, patientUntilMs: number): Promise<readonly Charge[] | undefined> {
+  private async afford(fault: Fault, giveUpAtMs: number): Promise<readonly Charge[] | undefined> {
     for (;;) {
       const charges = this.take(fault);
       if (charges !== undefined) return charges;
-      if (performance.now() > patientUntilMs) return undefined;
+      if (performance.now() > giveUpAtMs) return undefined;
       await pause(WATCH_MS / 4);
     }
   }
@@ -251,7 +251,10 @@ export class Nemesis {
     if (restart.exitCode === 0) return;
     // A refusal that results from another fault is expected.
     if (this.struck > struck) return this.deps.logLine(`rolling-restart ${how}: ${restart.tail()}`);
-    throw new Finding('stuck', `\`dcache cluster restart\` ${how}, with no other fault under way:\n${restart.tail()}`);
+    throw new Finding(
+      'stuck',
+      `\`dcache cluster restart\` ${how}, with no other fault in progress:\n${restart.tail()}`,
+    );
   }
 
   private async watch(): Promise<void> {

@@ -30,16 +30,16 @@ export function describeReport(report: RunReport): string {
     `  ${keptReads} reads of values whose history was over, ${keptValues} of them at the end`,
     `  ${sum((r) => r.transactions)} transactions checked for strict serializability`,
     `  ${sum((r) => r.messages.received)} messages heard, ${sum((r) => r.messages.owed)} of which were not to be missed`,
-    `  whole again ${seconds1(max((r) => r.wholeAfterMs))} s after the last fault at the latest`,
+    `  whole again ${seconds1(max((r) => r.redundantAfterMs))} s after the last fault at the latest`,
     `  somebody was answered at least every ${seconds1(max((r) => r.longestStallMs))} s`,
     ...FAULT_KINDS.map((kind) => `  ${FAULT_NAMES[kind].padEnd(34)}${String(faults.get(kind) ?? 0).padStart(8)}`),
   ].join('\n');
 }
 
 export function describeRound(number: number, round: RoundReport): string {
-  const { done, notDone, unknown, wholeAfterMs, longestStallMs, failures } = round;
+  const { done, notDone, unknown, redundantAfterMs, longestStallMs, failures } = round;
   const codes = [...failures].map(([code, count]) => `${code} ${count}`).join(', ');
-  return `round ${number}: ${done} done, ${notDone} not done, ${unknown} unknown; whole after ${seconds1(wholeAfterMs)} s, longest stall ${seconds1(longestStallMs)} s; ${codes}`;
+  return `round ${number}: ${done} done, ${notDone} not done, ${unknown} unknown; whole after ${seconds1(redundantAfterMs)} s, longest stall ${seconds1(longestStallMs)} s; ${codes}`;
 }
 
 /** Describes a failed run, and how to investigate it. */

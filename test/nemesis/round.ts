@@ -50,7 +50,7 @@ export interface RoundDeps {
   readonly nemesis: Nemesis;
   readonly kept: KeptValues;
   /** The time within which the cluster must be fully redundant after the last fault. */
-  readonly wholeBoundMs: number;
+  readonly redundancyBoundMs: number;
   readonly logLine: (line: string) => void;
 }
 
@@ -63,7 +63,7 @@ export interface RoundReport {
   readonly messages: MessageCounts;
   readonly nearHits: number;
   readonly undecidedKeys: number;
-  readonly wholeAfterMs: number;
+  readonly redundantAfterMs: number;
   readonly longestStallMs: number;
   readonly failures: ReadonlyMap<string, number>;
 }
@@ -123,8 +123,8 @@ export async function playRound(plan: RoundPlan, deps: RoundDeps): Promise<Round
     await transactions.stop();
     if (outcome !== undefined) throw outcome.error;
     const healedAtMs = performance.now();
-    await untilWhole(deps);
-    const wholeAfterMs = performance.now() - healedAtMs;
+    await untilFullyRedundant(deps);
+    const redundantAfterMs = performance.now() - healedAtMs;
     if (!ended) throw new Finding('stuck', 'requests of the client library have not ended long after their timeouts');
     const keys = new Set(recorder.operations().map(({ key }) => key));
     await inLanes([...keys], (key) => read(key, reader, recorder));
@@ -132,8 +132,8 @@ export async function playRound(plan: RoundPlan, deps: RoundDeps): Promise<Round
     const operations = recorder.operations();
     const { undecided } = judge(operations);
     const messages = judgeChannels(channels, deps.nemesis, `${plan.historyFile}.messages.json`);
-    const transacted = await transactions.judge(deps.wholeBoundMs);
-    if (losses.length > 0) throw new Finding('violation', `a client was told of a loss: ${losses[0]}`);
+    const transacted = await transactions.judge(deps.redundancyBoundMs);
+    if (losses.length > 0) throw new Finding('violation', `a client was notified of a loss: ${losses[0]}`);
     keepWhatIsSettled(operations, kept);
     await kept.forgetOldest(reader);
     logLine(`round ${plan.number} judged`);
@@ -146,7 +146,7 @@ export async function playRound(plan: RoundPlan, deps: RoundDeps): Promise<Round
       transactions: transacted,
       nearHits: libraries.reduce((sum, client) => sum + (client.nearStatistics()?.hits ?? 0), 0),
       undecidedKeys: undecided,
-      wholeAfterMs,
+      redundantAfterMs,
       longestStallMs: workload.longestStallMs,
       failures: workload.failures,
     };
@@ -192,9 +192,9 @@ async function injectWhileServing(plan: RoundPlan, { nemesis }: RoundDeps, workl
   }
 }
 
-async function untilWhole({ cluster, nemesis, wholeBoundMs }: RoundDeps): Promise<void> {
+async function untilFullyRedundant({ cluster, nemesis, redundancyBoundMs }: RoundDeps): Promise<void> {
   try {
-    await cluster.untilWhole(wholeBoundMs);
+    await cluster.untilFullyRedundant(redundancyBoundMs);
   } catch (error) {
     await nemesis.checkNodes();
     if (error instanceof DcacheError) throw new Finding('stuck', error.message);
@@ -211,7 +211,7 @@ async function read(key: string, client: DcacheClient, recorder: HistoryRecorder
   );
   if (outcome.type === 'done') return;
   const { code, message } = outcome.error;
-  throw new Finding('stuck', `"${key}" cannot be read though the cluster is whole: ${code}, ${message}`);
+  throw new Finding('stuck', `"${key}" cannot be read although the cluster is healthy: ${code}, ${message}`);
 }
 
 /** A write with an unknown outcome may still take effect. */

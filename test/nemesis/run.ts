@@ -76,7 +76,7 @@ class Run {
 
   async play(): Promise<void> {
     const { args, folder, kept, logLine } = this;
-    const { shape, protocol, hasChannels = false, seed, firstRound, kinds, lengthMs, wholeBoundMs } = args;
+    const { shape, protocol, hasChannels = false, seed, firstRound, kinds, lengthMs, redundancyBoundMs } = args;
     const network = args.network === 'proxies' ? new LinkProxies() : new NamespaceNetwork(folder);
     const cluster = await SpawnedCluster.start(shape, {
       network,
@@ -94,7 +94,15 @@ class Run {
       this.historyFile = join(folder, `history-${number}.jsonl`);
       const plan = drawRound(seed, number, kinds, untilMs - performance.now(), this.historyFile);
       logLine(`round ${number}: ${Math.round(plan.faultMs)} ms of ${plan.kinds.join(', ')}`);
-      const report = await playRound(plan, { cluster, protocol, hasChannels, nemesis, kept, wholeBoundMs, logLine });
+      const report = await playRound(plan, {
+        cluster,
+        protocol,
+        hasChannels,
+        nemesis,
+        kept,
+        redundancyBoundMs,
+        logLine,
+      });
       this.rounds.push(report);
       this.out(describeRound(number, report));
     }

@@ -41,7 +41,7 @@ test('the free disk space is compared with the memory limit from the start', asy
   expect(lacks).toEqual([undefined, expect.stringMatching(/^n1 needs .* for its values, and its disk has/)]);
 });
 
-test('values that do not fit under the cap keep the node from starting, and stay', async () => {
+test('values that exceed the memory limit keep the node from starting, and stay on disk', async () => {
   await under(Infinity).write([IMAGE]);
   await expect(under(1_000).read()).rejects.toThrow('restore its previous --max-memory');
   const next = under(Infinity);

@@ -20,7 +20,7 @@ import { partOf } from '../../src/core/store/operations/get.js';
 import { added, incremented } from '../../src/core/store/operations/increment.js';
 import { isUnchanged, transactionRefusal } from '../../src/core/store/operations/transaction.js';
 import { conditionHolds, expiryOf, mayEndAt, timeLeftMs } from '../../src/core/store/operations/write-options.js';
-import { type MemoryRules, NO_CAP } from '../../src/core/store/reclaim/memory-cap.js';
+import { type MemoryRules, NO_LIMIT } from '../../src/core/store/reclaim/memory-cap.js';
 import {
   isWrite,
   type KeyReply,
@@ -48,7 +48,7 @@ type Write<Type extends WriteRequest['type']> = Extract<WriteRequest, { type: Ty
 export class MapStore implements KvStore {
   /** It stays empty, because this store stages nothing. */
   readonly batches = new LoggedBatches();
-  memoryRules = NO_CAP;
+  memoryRules = NO_LIMIT;
   clockOffsetMs = 0;
   /** This store does not model a pause. */
   expiryPause = undefined;
@@ -64,11 +64,11 @@ export class MapStore implements KvStore {
     return this.logTimeMs;
   }
 
-  isUpkeepDueAt(timeMs: number): boolean {
-    return this.upkeepDueMs <= timeMs;
+  isMaintenanceDueAt(timeMs: number): boolean {
+    return this.maintenanceDueMs <= timeMs;
   }
 
-  get upkeepDueMs(): number {
+  get maintenanceDueMs(): number {
     this.dropStaleExpiries();
     return this.expiries.peek()?.atMs ?? Infinity;
   }

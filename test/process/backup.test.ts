@@ -11,7 +11,7 @@ import { keyBeside } from '../../src/redis/exec/temporary-key.js';
 import { writeRdb } from '../../src/redis/rdb/write-rdb.js';
 import { SWAP_LABEL } from '../../src/service/whole-collections.js';
 import { needsServer, NEWER_SERVERS } from '../redis-clients/newer-servers.js';
-import { SHAPES, startUnhurried } from '../redis-clients/redis-cluster.js';
+import { SHAPES, startRelaxed } from '../redis-clients/redis-cluster.js';
 import { Child } from '../support/child.js';
 import { commandHere } from '../support/command-here.js';
 import { stringsIn } from '../support/memory-spool.js';
@@ -27,7 +27,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   let redis: Redis;
 
   beforeAll(async () => {
-    cluster = await startUnhurried(shape);
+    cluster = await startRelaxed(shape);
     redis = new Redis(cluster.planOf('n2').redis);
   });
   afterAll(async () => {

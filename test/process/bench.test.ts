@@ -22,7 +22,7 @@ const leftovers = (scene: Scene): string[] => readdirSync(scene.folder).filter((
 const isAlive = (pid: number): boolean => existsSync(`/proc/${pid}`);
 
 scene(
-  'a benchmark starts a cluster, kills a node and takes it back, tells all of it as JSON, and leaves nothing',
+  'a benchmark starts a cluster, kills and restarts a node, reports all of it as JSON, and leaves nothing',
   async (scene) => {
     const faults = ['--kill', 'n2@500ms', '--restart', 'n2@2s'];
     const load = ['--rate', '300', '--keys', '500', '--duration', '6s', '--warm-up', '300ms', '--window', '500ms'];

@@ -16,7 +16,7 @@ eccScene('cluster map shows groups, positions, epochs and primaries, for people 
     readonly groups: readonly { readonly epoch: number; readonly positions: readonly { readonly holder: string }[] }[];
   }
   // On a busy machine it may change between two polls.
-  const json = await scene.until('programs are told the same as the library', async () => {
+  const json = await scene.until("the JSON output matches the library's map", async () => {
     const reported = JSON.parse((await scene.cli(['cluster', 'map', '--json'])).stdout) as MapJson;
     const groups = (await untilRedundant(scene)).map?.groups ?? [];
     return groups.every(({ epoch }, i) => reported.groups[i]?.epoch === epoch) && reported;

@@ -19,7 +19,7 @@ scene('a damaged data directory is named, with the way out', async (scene) => {
   expect(stderr).not.toMatch(/^ {4}at /m);
 });
 
-scene('a node whose snapshot is damaged does not serve it, and says how to go on', async (scene) => {
+scene('a node whose snapshot is damaged does not serve it, and says how to proceed', async (scene) => {
   await scene.startAll(OFTEN);
   await load(scene.client(), 0, 300);
   const leader = await scene.leader();

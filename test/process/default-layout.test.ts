@@ -50,7 +50,7 @@ describe.sequential('the default layout', () => {
     });
   });
 
-  test('cluster start runs three nodes until Ctrl-C or its death, alone, and their data are there the next time', async () => {
+  test('cluster start runs three nodes until Ctrl-C or its death, exclusively, and their data survive a restart', async () => {
     await playScene(async (scene) => {
       useDefaultLayout(scene, 3);
       const start = ['cluster', 'start', '--mode', 'raft', '--nodes', '3'];
@@ -70,7 +70,7 @@ describe.sequential('the default layout', () => {
       expect(await scene.cli(['kv', 'get', 'fruit'])).toMatchObject({ exitCode: 0, stdout: 'cherry' });
 
       // On a busy machine the first node may respond too late, and the error then says that its ports are in use.
-      const second = await scene.until('the first is heard', async () => {
+      const second = await scene.until('the first node responds', async () => {
         const answer = await scene.cli([...start, '--data-dir', 'second']);
         return answer.stderr.includes('another process listens') ? undefined : answer;
       });
@@ -236,7 +236,7 @@ describe.sequential('the default layout', () => {
         const logs = ['n1', 'n2', 'n3'].map((id) => join(scene.folder, '.dcache/raft', id, 'node.log'));
         // The log file exists shortly before its node does.
         const inFlight = (): boolean => logs.every(existsSync) && childrenOf(cluster.pid) === 3;
-        await scene.until('the nodes are under way', () => Promise.resolve(inFlight()));
+        await scene.until('the nodes are starting', () => Promise.resolve(inFlight()));
         await cluster.kill();
         const haveStopped = (): boolean => logs.every((log) => readFileSync(log, 'utf8').includes('has stopped'));
         await scene.until('all nodes have stopped', () => Promise.resolve(haveStopped()));

@@ -23,13 +23,13 @@ const LARGE_RECORDS = Array.from({ length: LARGE }, (_, i): Loaded => {
   return { key: `large ${i}`, value: `${i} `.repeat(LARGE_BYTES / 2).slice(0, LARGE_BYTES) };
 });
 
-async function whichAreThere(reader: DcacheClient, records: readonly Loaded[]): Promise<readonly Loaded[]> {
+async function storedKeys(reader: DcacheClient, records: readonly Loaded[]): Promise<readonly Loaded[]> {
   const values = await reader.mget(
     records.map(({ key }) => key),
     { timeoutMs: 60_000 },
   );
   return records.filter(({ value }, i) => {
-    if (values[i] !== undefined) expect(values[i] === value, 'what is there is what was sent, whole').toBe(true);
+    if (values[i] !== undefined) expect(values[i] === value, 'every stored value is exactly what was sent').toBe(true);
     return values[i] !== undefined;
   });
 }
@@ -44,11 +44,11 @@ async function loadHalfOf(scene: Scene, records: readonly Loaded[], started: num
     ['kv', 'load', '-', '--timeout', '60s', '--endpoints', scene.endpoints.join(',')],
     { input },
   );
-  await scene.until('some records are there', async () => (await reader.count()) >= before + started);
+  await scene.until('some records are stored', async () => (await reader.count()) >= before + started);
   await loader.kill();
   // Requests that the nodes had already received may still be applied between two polls.
-  const there = await scene.until('what is there is also counted', async () => {
-    const found = await whichAreThere(reader, records);
+  const there = await scene.until('the stored keys are counted', async () => {
+    const found = await storedKeys(reader, records);
     return (await reader.count()) === before + found.length ? found : undefined;
   });
   expect(there.length).toBeGreaterThanOrEqual(started);
@@ -79,7 +79,7 @@ test.each<[string, ClusterShape]>([
       expect(await client.mget(LARGE_RECORDS.map(({ key }) => key))).toEqual(LARGE_RECORDS.map(() => 'mine'));
 
       await client.flush();
-      await scene.until('memory of what nobody has finished has come back', async () => {
+      await scene.until('the memory of unfinished writes is released', async () => {
         const { nodes } = await scene.untilServing();
         return nodes.every(({ bytesFor }) => (bytesFor['live'] ?? 0) === 0);
       });

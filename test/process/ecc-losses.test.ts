@@ -22,7 +22,7 @@ function untilTheyKnow(scene: Scene): Promise<Answer> {
 }
 
 eccScene(
-  'three of five nodes that were only stopped go on; once they are killed, requests fail at once and say why',
+  'three of five nodes that were only paused continue; once they are killed, requests fail at once and say why',
   async (scene) => {
     await scene.startAll();
     await untilRedundant(scene);
@@ -41,7 +41,7 @@ eccScene(
       const client = scene.client(id);
       const ask = (call: CallOptions = {}): Promise<string[]> =>
         Promise.all(KEYS.map((key) => client.get(key, call).then(String, (error: DcacheError) => error.code)));
-      await scene.until(`the leases of ${id} are over`, async () => {
+      await scene.until(`the leases of ${id} have expired`, async () => {
         const answers = await ask();
         return !answers.some((answer, i) => answer === valueOf(KEYS[i] ?? ''));
       });
@@ -51,7 +51,7 @@ eccScene(
       const refused = beforeTimeout('the write is refused', client.set('key 1', 'new', call));
       await expect(refused).rejects.toMatchObject({ code: 'NOT_ENOUGH_NODES', outcome: 'not-done' });
     }
-    await scene.until('the status has heard both', async () => {
+    await scene.until('the status includes both', async () => {
       const status = await scene.cli(['cluster', 'status', '--endpoints', scene.planOf('n2').client]);
       return status.stdout.includes('not serving; 2 of 5 nodes up, 3 needed');
     });
@@ -85,69 +85,73 @@ eccScene('a cluster of which every node was killed begins empty, and says that i
   expect(await getText(client, 'fruit')).toBe('cherry');
 });
 
-eccScene('with three of five memories gone nothing is given up before somebody says so', async (scene) => {
-  await scene.startAll();
-  const full = await untilRedundant(scene);
-  await setAll(scene, scene.client(), ENTRIES);
-  const dead = ['n1', 'n3', 'n4'];
-  await Promise.all(dead.map((id) => scene.node(id).kill()));
-  await Promise.all(dead.map((id) => scene.start(id)));
-  const endpoints = ['--endpoints', scene.planOf('n2').client];
+eccScene(
+  'when three of five nodes lose their memory, no loss is declared until an operator accepts it',
+  async (scene) => {
+    await scene.startAll();
+    const full = await untilRedundant(scene);
+    await setAll(scene, scene.client(), ENTRIES);
+    const dead = ['n1', 'n3', 'n4'];
+    await Promise.all(dead.map((id) => scene.node(id).kill()));
+    await Promise.all(dead.map((id) => scene.start(id)));
+    const endpoints = ['--endpoints', scene.planOf('n2').client];
 
-  // Nodes whose failure was noticed first may have been removed in time, or be back, so some groups may have lost
-  // nothing.
-  const lostGroups = await scene.until('every node says what is lost', async () => {
-    const { stdout } = await scene.cli(['cluster', 'status', ...endpoints]);
-    if (!scene.founders.every((id) => stdout.includes(`${id} is not serving: group`))) return undefined;
-    const [, groups] =
-      /data of groups? ([\d, ]+) (?:is|are) lost: more nodes failed than the erasure code tolerates/.exec(stdout) ?? [];
-    return groups?.split(', ').map(Number);
-  });
-  const lost = await scene.until('the map is told', () => scene.status('n2'));
-  const isLost = (key: string): boolean => lostGroups.includes(partitionOf(full, key).group);
-  const lostKey = KEYS.find((key) => isLost(key) && dead.includes(primaryOf(lost, key))) ?? '';
-  await expect(scene.client('n2').set(lostKey, 'new')).rejects.toMatchObject({
-    code: 'DATA_LOSS',
-    outcome: 'not-done',
-  });
-  expect((await scene.cli(['kv', 'set', lostKey, 'new', ...endpoints])).exitCode).toBe(6);
+    // Nodes whose failure was noticed first may have been removed in time, or be back, so some groups may have lost
+    // nothing.
+    const lostGroups = await scene.until('every node says what is lost', async () => {
+      const { stdout } = await scene.cli(['cluster', 'status', ...endpoints]);
+      if (!scene.founders.every((id) => stdout.includes(`${id} is not serving: group`))) return undefined;
+      const [, groups] =
+        /data of groups? ([\d, ]+) (?:is|are) lost: more nodes failed than the erasure code tolerates/.exec(stdout) ??
+        [];
+      return groups?.split(', ').map(Number);
+    });
+    const lost = await scene.until('the map is reported', () => scene.status('n2'));
+    const isLost = (key: string): boolean => lostGroups.includes(partitionOf(full, key).group);
+    const lostKey = KEYS.find((key) => isLost(key) && dead.includes(primaryOf(lost, key))) ?? '';
+    await expect(scene.client('n2').set(lostKey, 'new')).rejects.toMatchObject({
+      code: 'DATA_LOSS',
+      outcome: 'not-done',
+    });
+    expect((await scene.cli(['kv', 'set', lostKey, 'new', ...endpoints])).exitCode).toBe(6);
 
-  const unasked = await scene.cli(['cluster', 'recover', '--accept-data-loss', ...endpoints]);
-  expect(unasked.stdout).toMatch(/restart empty: none of their data survives/);
-  expect(unasked).toMatchObject({ exitCode: 2, stderr: expect.stringContaining('pass --yes') as string });
+    const unasked = await scene.cli(['cluster', 'recover', '--accept-data-loss', ...endpoints]);
+    expect(unasked.stdout).toMatch(/restart empty: none of their data survives/);
+    expect(unasked).toMatchObject({ exitCode: 2, stderr: expect.stringContaining('pass --yes') as string });
 
-  const accepted = await scene.cli(['cluster', 'recover', '--accept-data-loss', '--yes', '--json', ...endpoints]);
-  expect(accepted).toMatchObject({ exitCode: 0 });
-  const { losses } = JSON.parse(accepted.stdout) as { losses: { group: number; fates: string[] }[] };
-  const after = await untilRedundant(scene, 'n2');
-  const emptied = after.map?.groups.flatMap(({ id, lossGeneration }) => (lossGeneration === 1 ? [id] : []));
-  expect(emptied).toEqual(losses.map(({ group }) => group).toSorted((a, b) => a - b));
+    const accepted = await scene.cli(['cluster', 'recover', '--accept-data-loss', '--yes', '--json', ...endpoints]);
+    expect(accepted).toMatchObject({ exitCode: 0 });
+    const { losses } = JSON.parse(accepted.stdout) as { losses: { group: number; fates: string[] }[] };
+    const after = await untilRedundant(scene, 'n2');
+    const emptied = after.map?.groups.flatMap(({ id, lossGeneration }) => (lossGeneration === 1 ? [id] : []));
+    expect(emptied).toEqual(losses.map(({ group }) => group).toSorted((a, b) => a - b));
 
-  const client = scene.client();
-  const found = await client.mget(KEYS);
-  for (const [i, key] of KEYS.entries()) {
-    const { group, position } = partitionOf(full, key);
-    const fate = losses.find((loss) => loss.group === group)?.fates[position];
-    expect([key, fate, found[i]]).toEqual([key, fate, fate === 'emptied' ? undefined : valueOf(key)]);
-  }
-  await setAll(
-    scene,
-    client,
-    KEYS.map((key) => [key, `${key} again`]),
-  );
-  expect(await readAll(scene, client, KEYS)).toEqual(KEYS.map((key) => `${key} again`));
+    const client = scene.client();
+    const found = await client.mget(KEYS);
+    for (const [i, key] of KEYS.entries()) {
+      const { group, position } = partitionOf(full, key);
+      const fate = losses.find((loss) => loss.group === group)?.fates[position];
+      expect([key, fate, found[i]]).toEqual([key, fate, fate === 'emptied' ? undefined : valueOf(key)]);
+    }
+    await setAll(
+      scene,
+      client,
+      KEYS.map((key) => [key, `${key} again`]),
+    );
+    expect(await readAll(scene, client, KEYS)).toEqual(KEYS.map((key) => `${key} again`));
 
-  const status = (): Promise<Answer> => scene.cli(['cluster', 'status', ...endpoints]);
-  expect(await status()).toMatchObject({
-    exitCode: 6,
-    stdout: expect.stringContaining('lost data in a declared loss') as string,
-  });
-  expect((await scene.cli(['cluster', 'recover', '--acknowledge-loss', ...endpoints])).exitCode).toBe(0);
-  expect(await status()).toMatchObject({ exitCode: 0, stdout: expect.not.stringContaining('lost data') as string });
-});
+    const status = (): Promise<Answer> => scene.cli(['cluster', 'status', ...endpoints]);
+    expect(await status()).toMatchObject({
+      exitCode: 6,
+      stdout: expect.stringContaining('lost data in a declared loss') as string,
+    });
+    expect((await scene.cli(['cluster', 'recover', '--acknowledge-loss', ...endpoints])).exitCode).toBe(0);
+    expect(await status()).toMatchObject({ exitCode: 0, stdout: expect.not.stringContaining('lost data') as string });
+  },
+);
 
 eccScene(
-  'with a machine gone for good as well, and taken out, each step that recover names leads to the next, up to the end',
+  'when a machine is also lost permanently and removed, each step that recover names leads to the next, up to the end',
   async (scene) => {
     await scene.startAll();
     await untilRedundant(scene);
@@ -166,7 +170,7 @@ eccScene(
     expect(refused.stderr).toMatch(/readmit a node named n3 \(\S*dcache cluster add .*n3\), and start it/);
     expect(await scene.cli(['cluster', 'add', 'n3'])).toMatchObject({ exitCode: 0 });
     await scene.start('n3', { 'data-dir': 'another-machine' });
-    await scene.until('it is given up', async () => (await accept()).exitCode === 0);
+    await scene.until('the loss is accepted', async () => (await accept()).exitCode === 0);
     await scene.cli(['cluster', 'recover', '--acknowledge-loss']);
     expect(await scene.cli(['cluster', 'recover', '--wait', '2m'])).toMatchObject({ exitCode: 0 });
   },

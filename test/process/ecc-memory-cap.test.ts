@@ -35,16 +35,16 @@ async function expectAll(client: DcacheClient, keys: readonly string[]): Promise
   }
 }
 
-function expectWithinCap({ nodes }: ClusterReport, capBytes: number): void {
+function expectWithinLimit({ nodes }: ClusterReport, capBytes: number): void {
   for (const { nodeId, bytes } of nodes) expect(bytes, `bytes of ${nodeId}`).toBeLessThanOrEqual(capBytes);
 }
 
 async function status(scene: Scene): Promise<ClusterReport> {
-  return scene.until('the status is told', () => scene.status('n1'));
+  return scene.until('the status is reported', () => scene.status('n1'));
 }
 
 eccScene(
-  'a cluster that many writers fill to the brim goes on reading and deleting, and is usable again after deletes',
+  'a cluster that many writers fill completely keeps reading and deleting, and is usable again after deletes',
   async (scene) => {
     await scene.startAll({ 'max-memory': '16mb' });
     await untilRedundant(scene);
@@ -53,7 +53,7 @@ eccScene(
     // RS(2,1): two bytes of three are data; 3 x 16 MiB hold 32 MiB of it less the reserves.
     expect(written.length * 12_000).toBeGreaterThan(12 * MIB);
     expect(written.length * 12_000).toBeLessThan(32 * MIB);
-    expectWithinCap(await status(scene), 16 * MIB);
+    expectWithinLimit(await status(scene), 16 * MIB);
 
     // The test does not know the partition of a key, only that one partition is full.
     let tried = 0;
@@ -83,7 +83,7 @@ eccScene(
       again.push(...(await Promise.all(Array.from({ length: 16 }, () => fillUp(client, writer++, 10)))).flat());
       return again.length >= 160;
     });
-    expectWithinCap(await status(scene), 16 * MIB);
+    expectWithinLimit(await status(scene), 16 * MIB);
     const kept = written.filter((_, i) => i % 2 !== 0);
     await expectAll(client, [...kept, ...again]);
   },
@@ -91,7 +91,7 @@ eccScene(
 );
 
 eccScene(
-  'with lru, a full cluster goes on taking values, and what is read stays',
+  'with lru, a full cluster keeps accepting values, and keys that are read stay',
   async (scene) => {
     await scene.startAll({ 'max-memory': '16mb', eviction: 'lru' });
     await untilRedundant(scene);
@@ -103,7 +103,7 @@ eccScene(
     }
     expect(await getText(client, 'key 0 0')).toBeUndefined();
     expect(await getText(client, 'key 49 74')).toBe(VALUE);
-    expectWithinCap(await status(scene), 16 * MIB);
+    expectWithinLimit(await status(scene), 16 * MIB);
   },
   RS_2_1,
 );

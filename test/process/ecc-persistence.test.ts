@@ -79,7 +79,7 @@ eccScene(
     await startAgain(scene);
     expect(scene.node('n1').output).toMatch(/a value file is skipped,/);
     expect(scene.node('n1').output).toMatch(/blocks of a value file are corrupt:/);
-    await scene.until('n1 has mended it by itself', async () => {
+    await scene.until('n1 has repaired it by itself', async () => {
       const metrics = await (await fetch(`http://${scene.planOf('n1').http}/metrics`)).text();
       return /finding="mended"} [1-9]/.test(metrics) && /^dcache_owed_segments 0/m.test(metrics);
     });
@@ -111,7 +111,7 @@ async function killAll(scene: Scene): Promise<void> {
 }
 
 eccScene(
-  'all nodes are killed at once: with `always` everything is back, with `everysec` what was flushed, and that is told',
+  'all nodes are killed at once: `always` restores everything, and `everysec` what was flushed, which is reported',
   async (scene) => {
     await scene.startAll();
     await fill(scene);
@@ -137,7 +137,7 @@ eccScene(
 );
 
 /** These tests require that no silent node is removed, however busy the machine is. */
-const PATIENT = { 'heartbeat-timeout-ms': '20000', 'link-timeout-ms': '60000' };
+const SLOW_TIMEOUTS = { 'heartbeat-timeout-ms': '20000', 'link-timeout-ms': '60000' };
 
 async function stopBy(scene: Scene, id: string, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
   scene.node(id).signal(signal);
@@ -153,7 +153,7 @@ function setAsideAt(scene: Scene, id: string): readonly string[] {
 eccScene(
   'a shutdown by signals tolerates one killed node, a start with `always` tolerates a kill of all, and a lone copy is set aside',
   async (scene) => {
-    await scene.startAll(PATIENT);
+    await scene.startAll(SLOW_TIMEOUTS);
     await fill(scene);
     await expectAll(scene);
     await stopBy(scene, 'n1', 'SIGTERM');
@@ -183,7 +183,7 @@ eccScene(
 eccScene(
   'volume snapshots from three moments come back with every key that all of them have, and the rollback is reported',
   async (scene) => {
-    await scene.startAll({ ...PATIENT, persist: 'always' });
+    await scene.startAll({ ...SLOW_TIMEOUTS, persist: 'always' });
     await fill(scene);
     const dataOf = (id: string): string => dirname(folderOf(scene, id));
     for (const id of scene.founders) {

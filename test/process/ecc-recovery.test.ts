@@ -5,7 +5,7 @@
 import { expect } from 'vitest';
 import type { DcacheClient } from '../../src/client/client.js';
 import type { NodeReport } from '../../src/service/reports/cluster-report.js';
-import { eccScene, placesByNode, setAll, untilRedundant, untilWritten } from './ecc-scene.js';
+import { eccScene, positionsByNode, setAll, untilRedundant, untilWritten } from './ecc-scene.js';
 import { readAll, type Scene } from './harness.js';
 
 const KEYS = 20_000;
@@ -48,10 +48,10 @@ async function heldBytes(scene: Scene): Promise<{ readonly all: number; readonly
 
 /** Returns the bytes by node, once all groups are fully redundant. */
 async function places(scene: Scene): Promise<ReadonlyMap<string, number>> {
-  return placesByNode(await untilRedundant(scene));
+  return positionsByNode(await untilRedundant(scene));
 }
 
-eccScene('a node that dies while it is refilled is refilled from the start, and nothing is missing', async (scene) => {
+eccScene('a node that dies during its resync starts it again, and nothing is missing', async (scene) => {
   // An unthrottled resync can begin and end between two status requests.
   await scene.startAll({ 'recovery-rate': '1mb' });
   await untilRedundant(scene);
@@ -90,7 +90,7 @@ eccScene('a node that dies while it is refilled is refilled from the start, and 
 });
 
 eccScene(
-  'the others take the places of a node that was removed for good',
+  'the others take the positions of a node that was removed permanently',
   async (scene) => {
     await scene.startAll();
     await untilRedundant(scene);
@@ -112,7 +112,7 @@ eccScene(
 );
 
 eccScene(
-  'the others take the places of a node that is away for too long, and that one takes those of the next when it is back',
+  'the others take the positions of a node that is down for too long, which takes those of the next when it returns',
   async (scene) => {
     await scene.startAll({ 'replace-after': '2s' });
     await untilRedundant(scene);

@@ -48,7 +48,7 @@ export function setAll(
 }
 
 /** Counts the positions of each node, and omits nodes without any. */
-export function placesByNode({ map }: ClusterReport): ReadonlyMap<string, number> {
+export function positionsByNode({ map }: ClusterReport): ReadonlyMap<string, number> {
   return shardPositionsHeld(
     (map?.groups ?? []).map(({ positions }) => ({ holders: positions.map(({ holder }) => holder) })),
   );

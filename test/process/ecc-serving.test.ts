@@ -3,7 +3,7 @@ import { expect } from 'vitest';
 import { eccScene, untilRedundant } from './ecc-scene.js';
 import { getText, setText } from './harness.js';
 
-eccScene('any of five nodes takes set, get and del, and says how the cluster stands', async (scene) => {
+eccScene('any of five nodes serves set, get and del, and reports the cluster status', async (scene) => {
   await scene.startAll();
   await untilRedundant(scene);
   const ids = scene.founders;

@@ -24,7 +24,7 @@ eccScene('a node stopped under load drains, exits with 0, and no write is lost o
 });
 
 eccScene(
-  'a node taken out of the cluster under load hands over first: nothing fails, and nothing is missing',
+  'a node that is removed under load hands over first: nothing fails, and nothing is missing',
   async (scene) => {
     await scene.startAll();
     await untilRedundant(scene);
@@ -48,7 +48,7 @@ eccScene(
 );
 
 eccScene(
-  'nodes stopped in turn as soon as the one before serves again wait until it holds its part: no value is lost',
+  'each node that is stopped as soon as the previous one serves again waits until that is in sync, so no value is lost',
   async (scene) => {
     // The rate is so low that the others would be stopped long before it finishes.
     await scene.startAll({ 'recovery-rate': '2mb' });

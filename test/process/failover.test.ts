@@ -44,7 +44,7 @@ async function acrossAFailover(
       await scene.until('500 requests are done', () => progress() >= 500);
       await scene.node(leader).kill();
       const atTheKill = progress();
-      await scene.until('requests go on', () => progress() >= atTheKill + 500);
+      await scene.until('requests continue', () => progress() >= atTheKill + 500);
     } finally {
       stopped = true;
     }

@@ -1,6 +1,6 @@
 /** Tests that cross-partition transactions stay atomic and durable when journals cannot be written. */
 import { expect, test } from 'vitest';
-import { UNHURRIED } from '../kv-conformance/processes.js';
+import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { FullDisks } from '../support/full-disk.js';
 import { NEEDS_LINUX } from '../support/requirements.js';
 import { untilRedundant } from './ecc-scene.js';
@@ -19,7 +19,7 @@ async function fillTwoDisks(scene: Scene): Promise<void> {
   const { founders } = scene;
   const disks = new FullDisks(scene.folder);
   scene.environmentOf = (id) => disks.environmentOf(id);
-  await scene.startAll({ ...UNHURRIED.ecc, persist: 'always' });
+  await scene.startAll({ ...RELAXED_TIMEOUTS.ecc, persist: 'always' });
   const transactions = await Transactions.start(scene);
   await transactions.untilCoordinatedBy(...founders);
 

@@ -2,12 +2,12 @@
  * Tests that nodes added to a cluster in ecc mode receive their share of it, and that removed nodes hand theirs over.
  */
 import { expect } from 'vitest';
-import { eccScene, placesByNode, setAll, untilRedundant } from './ecc-scene.js';
+import { eccScene, positionsByNode, setAll, untilRedundant } from './ecc-scene.js';
 
 const KEYS = Array.from({ length: 300 }, (_, i) => `fruit:${i}`);
 
 eccScene(
-  'a node that is added takes places over while the others serve, and any node may be lost after that',
+  'an added node takes over positions while the others serve, and any node may fail afterwards',
   async (scene) => {
     await scene.startAll();
     const client = scene.client(...scene.founders);
@@ -23,9 +23,9 @@ eccScene(
     await scene.until('n4 has its share', async () => {
       await client.mset(KEYS.slice(0, 10).map((key) => [key, `${key} meanwhile`]));
       const report = await scene.status('n1');
-      return report !== undefined && placesByNode(report).get('n4') === 9;
+      return report !== undefined && positionsByNode(report).get('n4') === 9;
     });
-    expect([...placesByNode(await untilRedundant(scene)).values()]).toEqual([9, 9, 9, 9]);
+    expect([...positionsByNode(await untilRedundant(scene)).values()]).toEqual([9, 9, 9, 9]);
 
     await setAll(
       scene,
@@ -40,7 +40,7 @@ eccScene(
 );
 
 eccScene(
-  'a node is taken out where nobody else is asked for it, and that is reported as done',
+  'a node is removed even if no other node can be asked, and that is reported as done',
   async (scene) => {
     await scene.startAll();
     await untilRedundant(scene);
@@ -50,7 +50,7 @@ eccScene(
     expect(stdout).toContain('its shards have moved to other nodes: redundancy is intact');
     const report = await untilRedundant(scene);
     expect(report.nodes.map(({ nodeId }) => nodeId)).toEqual(['n1', 'n2', 'n3']);
-    expect([...placesByNode(report).keys()].sort()).toEqual(['n1', 'n2', 'n3']);
+    expect([...positionsByNode(report).keys()].sort()).toEqual(['n1', 'n2', 'n3']);
   },
   { mode: 'ecc', nodes: 4, code: { k: 2, m: 1 } },
 );

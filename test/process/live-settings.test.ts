@@ -1,8 +1,8 @@
 /** Changes the settings of real clusters. The tests of a mode share a cluster, in order. */
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { UNHURRIED } from '../kv-conformance/processes.js';
-import { SHAPES, startUnhurried } from '../redis-clients/redis-cluster.js';
+import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
+import { SHAPES, startRelaxed } from '../redis-clients/redis-cluster.js';
 import { commandHere } from '../support/command-here.js';
 import type { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
@@ -21,7 +21,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   let written = 0;
 
   beforeAll(async () => {
-    cluster = await startUnhurried(shape);
+    cluster = await startRelaxed(shape);
     redis = new Redis(cluster.planOf('n2').redis);
   });
   afterAll(async () => {
@@ -115,7 +115,11 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     redis.disconnect();
     await cli('stop');
     await Promise.all(cluster.founders.map((id) => cluster.node(id).ended));
-    await cluster.startAll({ ...UNHURRIED[shape.mode], 'max-memory': String(lowBytes), eviction: 'allkeys-lru' });
+    await cluster.startAll({
+      ...RELAXED_TIMEOUTS[shape.mode],
+      'max-memory': String(lowBytes),
+      eviction: 'allkeys-lru',
+    });
     redis = new Redis(cluster.planOf('n2').redis);
     await write(20);
     expect(await redis.dbsize()).toBe(keys + 20);

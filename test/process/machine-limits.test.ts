@@ -139,20 +139,21 @@ describe('under a cgroup limit', needs('root, for a mount namespace', MAY_MOUNT)
 
   test.each([ECC, RAFT])('$mode mode: data above the derived limit survive a restart and a resync', (shape) =>
     withScene(shape, async (scene) => {
-      const untilWhole = (): Promise<unknown> => (shape.mode === 'ecc' ? untilRedundant(scene) : scene.untilServing());
+      const untilFullyRedundant = (): Promise<unknown> =>
+        shape.mode === 'ecc' ? untilRedundant(scene) : scene.untilServing();
       await scene.startAll({ 'max-memory': 'off' });
       const client = scene.client();
       for (const key of KEYS) await retryTransient(() => client.set(key, valueOf(key)));
-      await untilWhole();
+      await untilFullyRedundant();
       await scene.cli(['cluster', 'stop']);
       await Promise.all(scene.founders.map((id) => scene.node(id).ended));
 
       scene.script = underCgroup(260);
       await Promise.all(scene.founders.map((id) => scene.start(id, { 'max-memory': 'auto' })));
-      await untilWhole();
+      await untilFullyRedundant();
       await scene.node('n2').kill();
       await scene.start('n2', { 'max-memory': 'auto' });
-      await untilWhole();
+      await untilFullyRedundant();
       const values = await readAll(scene, scene.client(), KEYS);
       expect(KEYS.filter((key, i) => values[i] !== valueOf(key))).toEqual([]);
       expect(await scene.client().delete('key 0')).toBe(true);

@@ -30,7 +30,7 @@ scene('a node whose data directory was deleted joins again under a new raft id, 
   expect(await getText(scene.client(lost), 'fruit')).toBe('cherry');
 });
 
-scene('another machine takes the place of a node only if it is told to replace it', async (scene) => {
+scene('another machine replaces a node only if it is configured to', async (scene) => {
   await scene.startAll();
   const leader = await scene.leader();
   const lost = leader === 'n2' ? 'n3' : 'n2';

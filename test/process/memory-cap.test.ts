@@ -35,7 +35,7 @@ async function bytesOf(scene: Scene): Promise<number[]> {
   return (await scene.untilEqual()).map(({ bytes }) => bytes);
 }
 
-scene('a full cluster refuses writes with STORE_FULL, and goes on reading and deleting', async (scene) => {
+scene('a full cluster refuses writes with STORE_FULL, and keeps reading and deleting', async (scene) => {
   await scene.startAll({ 'max-memory': '1mb' });
   const client = scene.client();
   // The memory limit is logged shortly after the election, and earlier writes count towards it.
@@ -62,7 +62,7 @@ scene('with lru, a full cluster drops what is cold, the same on all nodes', asyn
   for (const bytes of await bytesOf(scene)) expect(bytes).toBeLessThan(4 * 1024 * 1024);
 });
 
-scene('a leader with a lower cap brings the store down to it', async (scene) => {
+scene('a leader with a lower memory limit shrinks the store to it', async (scene) => {
   await scene.startAll();
   await fill(scene.client(), 300);
   const ids = ['n1', 'n2', 'n3'];
@@ -77,7 +77,7 @@ scene('a leader with a lower cap brings the store down to it', async (scene) => 
   });
 });
 
-scene('a cap that cannot be is refused at the start', async (scene) => {
+scene('an invalid memory limit is refused at startup', async (scene) => {
   await scene.plan('n1', 'n2', 'n3');
   for (const [flag, value, reported] of [
     ['max-memory', '12 parsecs', 'from 1mb to 16gb'],

@@ -5,7 +5,7 @@
 import { execFileSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 import { NEEDS_LINUX } from '../support/requirements.js';
-import { placesByNode, setAll, untilRedundant } from './ecc-scene.js';
+import { positionsByNode, setAll, untilRedundant } from './ecc-scene.js';
 import { playScene, SCENE_TIMEOUT_MS, type Scene } from './harness.js';
 import { Load } from './load/load.js';
 
@@ -41,7 +41,7 @@ function moveScene(play: (scene: Scene) => Promise<void>): Promise<void> {
 
       await load.untilWritten(100);
       const report = await untilRedundant(scene);
-      expect([...placesByNode(report)].sort()).toEqual(scene.founders.map((id) => [id, report.map?.groups.length]));
+      expect([...positionsByNode(report)].sort()).toEqual(scene.founders.map((id) => [id, report.map?.groups.length]));
       await load.settle(client);
       expect(load.failures).toEqual([]);
       expect(await client.mget(KEYS)).toEqual(KEYS.map(valueOf));
@@ -60,12 +60,12 @@ async function isFed(scene: Scene): Promise<boolean | undefined> {
   return report?.nodes.some(({ ecc }) => ecc?.transfers.some(({ nodeId }) => nodeId === 'n4'));
 }
 
-const untilFed = (scene: Scene): Promise<boolean> => scene.until('a place moves to n4', () => isFed(scene));
+const untilFed = (scene: Scene): Promise<boolean> => scene.until('a position moves to n4', () => isFed(scene));
 
 test('a move to a node that hangs is aborted, and repeated when the node resumes', { timeout: SCENE_TIMEOUT_MS }, () =>
   moveScene(async (scene) => {
     scene.node('n4').signal('SIGSTOP');
-    await scene.until('nobody waits for n4', async () => (await isFed(scene)) === false);
+    await scene.until('no group waits for n4', async () => (await isFed(scene)) === false);
     scene.node('n4').signal('SIGCONT');
     await untilFed(scene);
     await scene.node('n4').kill();

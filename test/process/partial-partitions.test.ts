@@ -53,7 +53,7 @@ describe.each(SHAPES)('in %s', NEEDS_LINUX, (_, shape) => {
     const client = new Cluster(cluster.redisClusterEndpoints.map((address) => `redis://${address}`));
     client.on('error', () => undefined);
     try {
-      const { nodes } = await cluster.untilWhole(MAX_WAIT_MS);
+      const { nodes } = await cluster.untilFullyRedundant(MAX_WAIT_MS);
       const ids = nodes.toSorted((a, b) => Number(b.role === 'leader') - Number(a.role === 'leader'));
       const links = cuts.map(([from, to]) => [ids[from]?.nodeId ?? '', ids[to]?.nodeId ?? ''] as const);
       await client.set('before', 'the cut');
@@ -78,7 +78,7 @@ describe.each(SHAPES)('in %s', NEEDS_LINUX, (_, shape) => {
       }
 
       for (const link of links) await cluster.network.set(...link, OPEN);
-      await cluster.untilWhole(MAX_WAIT_MS);
+      await cluster.untilFullyRedundant(MAX_WAIT_MS);
       expect(await client.get('before')).toBe('the cut');
     } finally {
       client.disconnect();

@@ -2,7 +2,7 @@
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { openCapture } from '../../src/cli/transfer/backup/open-capture.js';
-import { UNHURRIED } from '../kv-conformance/processes.js';
+import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { SHAPES } from '../redis-clients/redis-cluster.js';
 import { stringsIn } from '../support/memory-spool.js';
 import { isRedundant, ProcessCluster } from '../support/process-cluster.js';
@@ -17,7 +17,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
 
   beforeAll(async () => {
     cluster = await ProcessCluster.start(shape, {
-      ...UNHURRIED[shape.mode],
+      ...RELAXED_TIMEOUTS[shape.mode],
       ...(shape.mode === 'ecc' && { persist: 'always' }),
     });
     expect(await writeNext()).toBe(true);

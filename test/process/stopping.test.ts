@@ -28,7 +28,7 @@ scene('a leader stopped under load hands over, exits with 0, and no write is los
   node.signal('SIGTERM');
   expect(await node.ended, node.tail).toEqual({ exitCode: 0, signal: null });
   const atExit = acknowledged.size;
-  await scene.until('writes go on', () => Promise.resolve(acknowledged.size >= atExit + 500));
+  await scene.until('writes continue', () => Promise.resolve(acknowledged.size >= atExit + 500));
   stopped = true;
   await Promise.all(writers);
 
@@ -43,7 +43,7 @@ scene('a stopping leader transfers leadership, so that no follower waits for its
   // The followers' election timeout is twice the deadline below, so they campaign only if n1 tells them to.
   const followers = ['n2', 'n3'];
   const electionTimeoutMs = 300_000;
-  const patient = {
+  const slowTimeouts = {
     'tick-ms': '50',
     'election-ticks': `${electionTimeoutMs / 50}`,
     'hang-ms': `${2 * electionTimeoutMs}`,
@@ -51,7 +51,7 @@ scene('a stopping leader transfers leadership, so that no follower waits for its
   await scene.plan(...scene.founders);
   await Promise.all([
     scene.start('n1', { 'election-ticks': '120' }),
-    ...followers.map((id) => scene.start(id, patient)),
+    ...followers.map((id) => scene.start(id, slowTimeouts)),
   ]);
   await scene.untilServing();
   expect(await scene.leader()).toBe('n1');

@@ -18,7 +18,7 @@ scene('any node takes set, get and del from the command line', async (scene) => 
 });
 
 scene(
-  'when the leader is killed, set and get go on after an election, and it catches up when it is back',
+  'when the leader is killed, set and get continue after an election, and it catches up when it returns',
   async (scene) => {
     await scene.startAll();
     const first = await scene.leader();
@@ -38,7 +38,7 @@ scene(
   },
 );
 
-scene('when a follower is killed, nobody waits, and it catches up when it is back', async (scene) => {
+scene('when a follower is killed, no request waits, and it catches up when it returns', async (scene) => {
   await scene.startAll();
   const leader = await scene.leader();
   const follower = leader === 'n3' ? 'n2' : 'n3';
@@ -54,7 +54,7 @@ scene('when a follower is killed, nobody waits, and it catches up when it is bac
   expect(await getText(scene.client(follower), 'key 49')).toBe('value 49');
 });
 
-scene('when all three are killed and started again, every acknowledged value is there', async (scene) => {
+scene('when all three are killed and restarted, every acknowledged value survives', async (scene) => {
   await scene.startAll();
   const client = scene.client();
   const acknowledged = new Map<string, string>();
@@ -84,7 +84,7 @@ scene('when all three are killed and started again, every acknowledged value is 
   expect(found).toEqual([...acknowledged.values()]);
 });
 
-scene('a node that was stopped for seconds and goes on serves no stale value', async (scene) => {
+scene('a node that resumes after a pause of seconds serves no stale value', async (scene) => {
   await scene.startAll();
   const paused = await scene.leader();
   const others = [...scene.plans.keys()].filter((id) => id !== paused);

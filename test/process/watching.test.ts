@@ -93,7 +93,7 @@ scene(
   },
 );
 
-scene('top tells a node that is down, with the command that starts it, and goes on without it', async (scene) => {
+scene('top shows a node that is down, with the command that starts it, and continues without it', async (scene) => {
   await scene.startAll();
   await scene.node('n2').kill();
   await scene.until('n2 is missed', async () => (await scene.status('n1'))?.up === 2);

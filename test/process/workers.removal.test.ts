@@ -2,8 +2,8 @@
 import { expect } from 'vitest';
 import type { ClusterReport } from '../../src/service/reports/cluster-report.js';
 import { machineOf } from '../../src/service/reports/status/machines.js';
-import { placesLeft } from '../../src/service/reports/status/node-positions.js';
-import { UNHURRIED } from '../kv-conformance/processes.js';
+import { positionsLeft } from '../../src/service/reports/status/node-positions.js';
+import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { eccScene, setAll, untilRedundant } from './ecc-scene.js';
 import { readAll, type Scene } from './harness.js';
 
@@ -20,7 +20,7 @@ function untilSpread(scene: Scene, machines: readonly string[]): Promise<Cluster
     const isSpread = report.map?.groups.every(
       ({ positions }) => new Set(positions.map(({ holder }) => machineById.get(holder))).size === 3,
     );
-    return isSpread === true && machines.flatMap(workersOf).every((id) => placesLeft(report, id) > 0) && report;
+    return isSpread === true && machines.flatMap(workersOf).every((id) => positionsLeft(report, id) > 0) && report;
   });
 }
 
@@ -28,7 +28,7 @@ eccScene(
   'a machine whose removal a leader change interrupts stays a member, and leaves with its workers at the next request',
   async (scene) => {
     // The rate limit keeps the removal in progress for many seconds, however fast the machine is.
-    await scene.startAll({ ...UNHURRIED.ecc, 'recovery-rate': '64kb' });
+    await scene.startAll({ ...RELAXED_TIMEOUTS.ecc, 'recovery-rate': '64kb' });
     await untilSpread(scene, scene.founders);
     await setAll(
       scene,
@@ -39,9 +39,9 @@ eccScene(
     const leader = await scene.leader();
     const survivors = scene.founders.filter((id) => id !== leader);
     const [asked = '', leaving = ''] = survivors;
-    const held = (report: ClusterReport): number => placesLeft(report, ...workersOf(leaving));
+    const held = (report: ClusterReport): number => positionsLeft(report, ...workersOf(leaving));
     // Rebalancing also moves shard positions, but only a removal takes a machine below its share.
-    const fairShare = placesLeft(before, ...membersOf(before)) / scene.founders.length;
+    const fairShare = positionsLeft(before, ...membersOf(before)) / scene.founders.length;
     const remove = ['cluster', 'remove', leaving, '--endpoints'];
 
     // The command knows only the leader, so it cannot repeat its request to the next one.

@@ -1,6 +1,6 @@
 /** Tests that no data is lost when the nodes of one zone fail together. */
 import { expect } from 'vitest';
-import { eccScene, placesByNode, setAll, untilRedundant } from './ecc-scene.js';
+import { eccScene, positionsByNode, setAll, untilRedundant } from './ecc-scene.js';
 
 const KEYS = Array.from({ length: 300 }, (_, i) => `fruit:${i}`);
 const ZONES = { n1: 'rack-1', n2: 'rack-1', n3: 'rack-2', n4: 'rack-2', n5: 'rack-3', n6: 'rack-3' } as const;
@@ -17,7 +17,7 @@ eccScene(
     });
     const report = await untilRedundant(scene);
     const share = (report.map?.groups.length ?? 0) / 2;
-    expect([...placesByNode(report).values()]).toEqual(Object.keys(ZONES).map(() => share));
+    expect([...positionsByNode(report).values()]).toEqual(Object.keys(ZONES).map(() => share));
     expect((await scene.cli(['cluster', 'status'])).stdout).toContain('1 more node may fail, or 1 whole zone');
 
     const client = scene.client();

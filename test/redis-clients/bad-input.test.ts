@@ -2,7 +2,7 @@
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import type { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket, request } from '../support/redis-socket.js';
-import { startUnhurried } from './redis-cluster.js';
+import { startRelaxed } from './redis-cluster.js';
 
 const MANY = 100_000;
 const OK = '+OK\r\n';
@@ -12,7 +12,7 @@ let address = '';
 const clients: RedisSocket[] = [];
 
 beforeAll(async () => {
-  cluster = await startUnhurried({ mode: 'ecc', nodes: 1 });
+  cluster = await startRelaxed({ mode: 'ecc', nodes: 1 });
   address = cluster.planOf('n1').redis;
 });
 afterAll(() => cluster?.stop());

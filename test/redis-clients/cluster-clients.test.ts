@@ -61,7 +61,7 @@ const CLIENTS: readonly [string, Open][] = [
 const REFRESHES_SLOTS = (name: string): boolean => name !== 'node-redis 5';
 
 /** A request for a dead node may wait forever. */
-function patiently(answers: Promise<unknown[]>): Promise<unknown[]> {
+function withRetries(answers: Promise<unknown[]>): Promise<unknown[]> {
   const given = new Promise<unknown[]>((resolve) => setTimeout(() => resolve([]), MAX_WAIT_MS).unref());
   return Promise.race([answers.catch(() => []), given]);
 }
@@ -105,7 +105,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
           await scene.node(victim).kill();
           for (const [name, client] of clients.filter(([name]) => REFRESHES_SLOTS(name))) {
             await scene.until(`${name} has found the next owners`, async () => {
-              const values = await patiently(Promise.all(KEYS.map((key) => client.get(`${name} ${key}`))));
+              const values = await withRetries(Promise.all(KEYS.map((key) => client.get(`${name} ${key}`))));
               return values.length === KEYS.length && values.every((value, i) => value === KEYS[i]);
             });
           }

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import type { ProcessCluster } from '../support/process-cluster.js';
 import { type Decoded, lastReply, pipeline, scalarsOf } from '../support/redis-replies.js';
 import { RedisSocket } from '../support/redis-socket.js';
-import { SHAPES, startUnhurried } from './redis-cluster.js';
+import { SHAPES, startRelaxed } from './redis-cluster.js';
 
 const range = (length: number): number[] => Array.from({ length }, (_, i) => i);
 const MEMBERS = range(6_000).map((i) => `user:${i}`.padEnd(36, '.'));
@@ -15,7 +15,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   let writer: RedisSocket;
 
   beforeAll(async () => {
-    cluster = await startUnhurried(shape);
+    cluster = await startRelaxed(shape);
     clients = await Promise.all(cluster.founders.map((id) => RedisSocket.open(cluster.planOf(id).redis)));
     [client, writer] = clients as [RedisSocket, RedisSocket];
   });

@@ -1,6 +1,6 @@
 /** Tests consumers on real clusters: a large reply crosses nodes, and a queue drains at the memory limit. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { UNHURRIED } from '../kv-conformance/processes.js';
+import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { type Decoded, lastReply, pipeline, scalarsOf } from '../support/redis-replies.js';
 import { RedisSocket } from '../support/redis-socket.js';
@@ -17,7 +17,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   let client: RedisSocket;
 
   beforeAll(async () => {
-    cluster = await ProcessCluster.start(shape, { ...UNHURRIED[shape.mode], 'max-memory': '48mb' });
+    cluster = await ProcessCluster.start(shape, { ...RELAXED_TIMEOUTS[shape.mode], 'max-memory': '48mb' });
     clients = await Promise.all(cluster.founders.map((id) => RedisSocket.open(cluster.planOf(id).redis)));
     client = await RedisSocket.open(cluster.planOf('n1').redis);
     for (const each of [client, ...clients]) expect(await lastReply(each, 'SELECT 8')).toBe('OK');

@@ -2,7 +2,7 @@
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import type { ProcessCluster } from '../support/process-cluster.js';
-import { startUnhurried } from './redis-cluster.js';
+import { startRelaxed } from './redis-cluster.js';
 
 let cluster: ProcessCluster;
 let redis: Redis;
@@ -17,7 +17,7 @@ function connect(node = 0, db = 0): Redis {
 const times = <Item>(length: number, make: (i: number) => Item): Item[] => Array.from({ length }, (_, i) => make(i));
 
 beforeAll(async () => {
-  cluster = await startUnhurried({ mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } });
+  cluster = await startRelaxed({ mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } });
   redis = connect();
 });
 beforeEach(async () => void (await redis.flushall()));

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { DcacheClient } from '../../src/client/client.js';
 import type { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
-import { SHAPES, startUnhurried } from './redis-cluster.js';
+import { SHAPES, startRelaxed } from './redis-cluster.js';
 
 /** More than a flush of one database removes in one step. */
 const MANY = 3_000;
@@ -16,7 +16,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   const portOf = (node: string): number => Number(cluster?.planOf(node).redis.split(':')[1]);
 
   beforeAll(async () => {
-    cluster = await startUnhurried(shape);
+    cluster = await startRelaxed(shape);
     programs = DATABASES.map((db, i) => new Redis({ port: portOf(`n${i + 1}`), db }));
   });
   afterAll(async () => {
@@ -91,7 +91,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     expect(await third.eval("return #redis.call('KEYS', 'found:*')", 0)).toBe(0);
   });
 
-  test('a script may ask for many patterns and many names, but not for ever new patterns', async () => {
+  test('a script may ask for many patterns and many names, but not for new patterns without end', async () => {
     const third = programs[2]!;
     await third.mset('worker:599', '1', 'chain', '1');
     const many = "local n = 0 for i = 1, 600 do n = n + #redis.call('KEYS', 'worker:' .. i) end return n";

@@ -77,7 +77,7 @@ test.each(SHAPES)('in %s', { timeout: SCENE_TIMEOUT_MS }, async (_, shape) => {
     // By default a client resends a write after a lost connection, which the victim's clients must not do.
     const once = { autoResendUnfulfilledCommands: false, retryStrategy: () => null };
     const survivors = scene.founders.filter((id) => id !== victim);
-    const [first = expect.fail('somebody is left'), ...others] = [
+    const [first = expect.fail('a node is left'), ...others] = [
       ...survivors.map((id) => new RedisCache(scene.planOf(id).redis)),
       new RedisCache(scene.planOf(victim).redis, once),
     ];
@@ -90,7 +90,7 @@ test.each(SHAPES)('in %s', { timeout: SCENE_TIMEOUT_MS }, async (_, shape) => {
       await scene.node(victim).kill();
       await load.untilWritten(300);
       const atLeast = counting.done + 100;
-      await scene.until('increments go on', () => counting.done >= atLeast);
+      await scene.until('increments continue', () => counting.done >= atLeast);
       await counting.stop();
       // The library's client waits if a busy machine briefly loses another node.
       const reader = scene.client(...survivors);

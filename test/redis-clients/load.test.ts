@@ -85,7 +85,7 @@ test('a cluster is not loaded into itself', async () => {
   });
 });
 
-test('a password that stands in the wrong place is not shown', async () => {
+test('a misplaced password is not shown', async () => {
   const { exitCode, stderr } = await target.cli(['kv', 'load', '-', 'redis://:secret@127.0.0.1']);
   expect(exitCode).toBe(2);
   expect(stderr).not.toContain('secret');

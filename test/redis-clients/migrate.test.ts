@@ -199,7 +199,7 @@ test('one database is followed through a Sentinel and across its failover', asyn
   expect(await dcache.mget('a', 'gone', 'ignored')).toEqual(['2', null, null]);
 });
 
-test('all shards of a Redis Cluster are followed, copied anew after a flush of one, and written back', async () => {
+test('all shards of a Redis Cluster are followed, copied again after a flush of one, and written back', async () => {
   const [firstBus, secondBus] = await freePorts(2);
   const start = (bus = 0): Promise<Server> => startServer(['cluster-enabled yes', `cluster-port ${bus}`]);
   const [first, second] = [await start(firstBus), await start(secondBus)];

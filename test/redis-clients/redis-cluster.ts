@@ -1,5 +1,5 @@
 /** Starts clusters of real processes for tests with Redis clients. */
-import { UNHURRIED } from '../kv-conformance/processes.js';
+import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { ProcessCluster, type ClusterShape } from '../support/process-cluster.js';
 
 /** Small clusters of both modes. Not every node has every key, so some requests are forwarded. */
@@ -9,8 +9,8 @@ export const SHAPES: readonly [name: string, shape: ClusterShape][] = [
 ];
 
 /** Starts a cluster for tests of replies, which do not depend on fast failure detection. */
-export function startUnhurried(shape: ClusterShape): Promise<ProcessCluster> {
-  return ProcessCluster.start(shape, UNHURRIED[shape.mode]);
+export function startRelaxed(shape: ClusterShape): Promise<ProcessCluster> {
+  return ProcessCluster.start(shape, RELAXED_TIMEOUTS[shape.mode]);
 }
 
 /** Returns a Raft follower, which a client without topology may connect to. */

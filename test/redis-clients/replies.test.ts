@@ -10,7 +10,7 @@ import type { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { testSignals } from './signals.js';
 import { testAcrossNodes } from './across-nodes.js';
-import { SHAPES, someFollower, startUnhurried } from './redis-cluster.js';
+import { SHAPES, someFollower, startRelaxed } from './redis-cluster.js';
 import { CONNECTION } from './scripts/connection.js';
 import { DATABASES } from './scripts/databases.js';
 import { HASHES } from './scripts/hashes.js';
@@ -58,7 +58,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   let address = '';
 
   beforeAll(async () => {
-    cluster = await startUnhurried(shape);
+    cluster = await startRelaxed(shape);
     address = cluster.planOf(await someFollower(cluster)).redis;
   });
   afterAll(() => cluster?.stop());

@@ -4,14 +4,14 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import type { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket, request } from '../support/redis-socket.js';
-import { SHAPES, startUnhurried } from './redis-cluster.js';
+import { SHAPES, startRelaxed } from './redis-cluster.js';
 
 describe.each(SHAPES)('in %s', (_, shape) => {
   let cluster: ProcessCluster | undefined;
   let client: RedisSocket;
 
   beforeAll(async () => {
-    cluster = await startUnhurried(shape);
+    cluster = await startRelaxed(shape);
     client = await RedisSocket.open(cluster.planOf('n1').redis);
   });
   afterAll(async () => {

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import type { ProcessCluster } from '../support/process-cluster.js';
 import { type Decoded, lastReply, pipeline } from '../support/redis-replies.js';
 import { RedisSocket } from '../support/redis-socket.js';
-import { SHAPES, startUnhurried } from './redis-cluster.js';
+import { SHAPES, startRelaxed } from './redis-cluster.js';
 
 describe.each(SHAPES)('in %s', (_, shape) => {
   let cluster: ProcessCluster;
@@ -27,7 +27,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   }
 
   beforeAll(async () => {
-    cluster = await startUnhurried(shape);
+    cluster = await startRelaxed(shape);
     producer = await connect('n1');
   });
   afterAll(async () => {

@@ -4,7 +4,7 @@ import { runs } from '../support/effort.js';
 import type { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket, request } from '../support/redis-socket.js';
 import { until } from '../support/until.js';
-import { SHAPES, someFollower, startUnhurried } from './redis-cluster.js';
+import { SHAPES, someFollower, startRelaxed } from './redis-cluster.js';
 
 type Pipeline = readonly (readonly string[])[];
 
@@ -40,7 +40,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   }
 
   beforeAll(async () => {
-    cluster = await startUnhurried(shape);
+    cluster = await startRelaxed(shape);
     // The first forwarded requests open the links between the nodes.
     for (const id of cluster.founders) {
       const client = await connect(id);

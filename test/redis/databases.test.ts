@@ -30,7 +30,7 @@ afterEach(() => port.close());
 
 const ask = async (line: string): Promise<string> => (await client.ask(...line.split(' '))).trimEnd();
 
-test('while nodes of earlier releases are there, all keys are in database 0', async () => {
+test('while nodes of earlier releases remain, all keys are in database 0', async () => {
   port.cache.clusterVersion = FEATURE_VERSIONS.databases - 1;
   expect(await ask('SELECT 1')).toMatch(
     /^-ERR databases other than 0 need release 0\.3\.0 on all nodes: dcache cluster/,

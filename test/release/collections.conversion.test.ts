@@ -6,7 +6,7 @@
  * conversion, which splits large records into small ones, makes the live bytes of the store grow.
  */
 import { describe, expect, test } from 'vitest';
-import { UNHURRIED } from '../kv-conformance/processes.js';
+import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { untilRedundant } from '../process/ecc-scene.js';
 import type { ClusterShape } from '../support/process-cluster.js';
 import { decodeReply, scalarsOf } from '../support/redis-replies.js';
@@ -78,7 +78,7 @@ async function expectRewritten(scene: ReleaseScene, indexes: readonly number[]):
 describe.each(RELEASES.filter(({ release }) => release === '0.3.0'))('collections of $release', (old) => {
   test.each([ECC_OF_THREE, RAFT_OF_THREE])('survive a kill during their conversion in $mode mode', (shape) =>
     withRelease(old, shape, async (scene) => {
-      await scene.startAll({ ...UNHURRIED[shape.mode], ...(shape.mode === 'ecc' && { persist: 'always' }) });
+      await scene.startAll({ ...RELAXED_TIMEOUTS[shape.mode], ...(shape.mode === 'ecc' && { persist: 'always' }) });
       await scene.untilReady(...scene.founders);
       for (const { create } of COLLECTIONS) await send(scene, [create]);
       await scene.killAll();

@@ -93,12 +93,12 @@ async function killDuringConversion(scene: ReleaseScene, collections: Collection
   await scene.untilServing(...survivors);
   await collections.expectOn(scene, survivors);
   await scene.start(id);
-  await scene.untilWhole();
+  await scene.untilFullyRedundant();
 }
 
 async function upgrade(scene: ReleaseScene, old: Release): Promise<void> {
   await scene.startAll();
-  await scene.untilWhole();
+  await scene.untilFullyRedundant();
   const collections = new Collections();
   let lastId = 0;
   const expected = new Map<string, readonly string[]>();
@@ -128,7 +128,7 @@ async function upgrade(scene: ReleaseScene, old: Release): Promise<void> {
       else expect(reply).toContain('HSETEX commands');
     }
     await scene.replace(id, 'this build');
-    await scene.untilWhole();
+    await scene.untilFullyRedundant();
   }
   await scene.until(
     'the cluster version rises',

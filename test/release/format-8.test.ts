@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { prepareRelease, releaseFolder } from '../../bin/tooling/releases.mjs';
-import { UNHURRIED } from '../kv-conformance/processes.js';
+import { RELAXED_TIMEOUTS } from '../kv-conformance/processes.js';
 import { decodeReply } from '../support/redis-replies.js';
 import { needs } from '../support/requirements.js';
 import { COLLECTIONS, dump, expectSame, fill, send } from './contents.js';
@@ -49,7 +49,7 @@ describe('data directories of format 8', needs('the git history (git fetch --uns
     { name: 'raft snapshots and logs', shape: RAFT_OF_THREE, flags: { 'snapshot-bytes': '1000000' }, isKilled: true },
   ] as const)('$name keep every key, and their collections accept writes', ({ shape, flags, isKilled }) =>
     withRelease(FORMAT_8, shape, async (scene) => {
-      await scene.startAll({ ...UNHURRIED[shape.mode], ...flags });
+      await scene.startAll({ ...RELAXED_TIMEOUTS[shape.mode], ...flags });
       await scene.untilReady(...scene.founders);
       await scene.until('the cluster version is 8', async () => (await scene.status('n1'))?.clusterVersion === 8);
       await grow(scene, 0);

@@ -60,9 +60,9 @@ export class ReleaseScene extends Scene {
   /**
    * Waits for readiness while nodes run an earlier release, whose /readyz may check less. The command checks all nodes.
    */
-  async untilWhole(): Promise<void> {
+  async untilFullyRedundant(): Promise<void> {
     const { exitCode, stdout, stderr } = await this.cli(['cluster', 'recover', '--wait', '3m']);
-    if (exitCode !== 0) throw new Error(`the cluster is not whole again: ${stdout}${stderr}`);
+    if (exitCode !== 0) throw new Error(`the cluster is not fully redundant again: ${stdout}${stderr}`);
   }
 
   /** Starts this build on the data directories of all founders, and waits until they use the newest formats. */

@@ -79,7 +79,7 @@ async function upgrade(scene: ReleaseScene, old: Release, { mode }: ClusterShape
   const { founders } = scene;
   const [beforeLast = '', last = ''] = founders.slice(-2);
   await scene.startAll();
-  await scene.untilWhole();
+  await scene.untilFullyRedundant();
   const load = new Load(scene.client(), scene.client(last));
   await load.untilWritten(300);
   // Raft mode has only one partition.
@@ -90,7 +90,7 @@ async function upgrade(scene: ReleaseScene, old: Release, { mode }: ClusterShape
     // A history for each: a long one would take long to judge.
     const contention = new Contention(++seed * 100, scene.client(), scene.client(id));
     await scene.replace(id, program);
-    await (program === 'this build' ? scene.untilReady(id) : scene.untilWhole());
+    await (program === 'this build' ? scene.untilReady(id) : scene.untilFullyRedundant());
     await load.untilWritten(300);
     await contention.settle();
     // Both programs coordinate transactions in which the other one participates.

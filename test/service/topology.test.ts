@@ -41,7 +41,7 @@ test('in raft mode requests go to the leader', () => {
 
 test('the topology includes the number of data losses of each group', () => {
   const lost = applyAll(newMap(2, 1), [
-    { type: 'accept-loss', group: 1, epoch: 1, survivors: [incarnationOf(1)], beginners: [] },
+    { type: 'accept-loss', group: 1, epoch: 1, survivors: [incarnationOf(1)], emptyMembers: [] },
   ]);
   expect(topologyOf('ecc', { currentView: VIEW, map: lost, appliedIndex: 7 }).lossGenerations).toEqual([0, 1, 0]);
 });

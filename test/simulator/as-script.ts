@@ -90,10 +90,7 @@ export function asScript(
       },
     },
     meaning: (reply) => {
-      assert(
-        reply.type === 'transaction' && reply.encodedReply !== undefined,
-        'a script is answered with what it tells',
-      );
+      assert(reply.type === 'transaction' && reply.encodedReply !== undefined, "a script's reply is what it returns");
       const encodedReply = Buffer.from(reply.encodedReply).toString('latin1');
       if (
         encodedReply.startsWith('-ERR value is not an integer') ||

@@ -42,7 +42,7 @@ export class DatabaseWatch {
     else {
       await this.move(prng.pick(places), prng.pick(places), prng.chance(1, 2), ask);
       const found = await Promise.all(places.map((key) => ask({ type: 'get', key })));
-      if (this.mayBeMissed || found.some(isThere)) return;
+      if (this.mayBeMissed || found.some(exists)) return;
       this.fail('a key that moves is always there', `the value of ${client} is in no database`);
     }
   }
@@ -60,7 +60,7 @@ export class DatabaseWatch {
     const key = keyIn(FLUSHED, Buffer.from(`${client} ${this.flushes++}`));
     await ask(setOf(key));
     await ask({ type: 'flush', database: FLUSHED });
-    if (isThere(await ask({ type: 'get', key })))
+    if (exists(await ask({ type: 'get', key })))
       this.fail('a flush takes what was set before it', `a key of ${client} is left`);
   }
 }
@@ -69,6 +69,6 @@ function setOf(key: Uint8Array): KvRequest {
   return { type: 'set', key, value: Buffer.from('here'), lifetime: FOREVER, condition: ALWAYS, returnOld: false };
 }
 
-function isThere(answer: KvAnswer): boolean {
+function exists(answer: KvAnswer): boolean {
   return answer.type === 'get' && answer.value !== null;
 }

@@ -37,7 +37,7 @@ export class ExpiryWatch {
       if (askedMs <= overMs) return;
       this.fail(
         'what has a time to live ends with it',
-        `${key} is there ${askedMs - nowMs} ms after it was given ${ttlMs}`,
+        `${key} exists ${askedMs - nowMs} ms after it was given ${ttlMs}`,
       );
     };
   }

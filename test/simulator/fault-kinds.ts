@@ -98,7 +98,7 @@ export const FAULTS: readonly Fault[] = [
   fault('node removed and admitted again', ({ world }, victim) => {
     if (!mayLoseDisk(world, victim) || victim.beingReplaced) return false;
     victim.beingReplaced = true;
-    victim.hasBeenTakenOut = true;
+    victim.hasBeenRemoved = true;
     void readmit(world, victim).then(() => {
       victim.beingReplaced = false;
     });
@@ -167,7 +167,7 @@ export function pause(context: FaultContext, { proc }: SimNode, threads: 'both' 
   if (proc === undefined) return false;
   if (threads !== 'control') proc.dataThread.pause();
   if (threads !== 'data') proc.controlThread.pause();
-  if (threads === 'both' && context.world.parameters.ecc?.clocksStandStill === true) proc.machine.stop();
+  if (threads === 'both' && context.world.parameters.ecc?.clocksPause === true) proc.machine.stop();
   context.endLater(() => proc.resume());
   return true;
 }

@@ -132,7 +132,7 @@ export class HashWorkload {
 
   private compare(values: readonly (string | null | undefined)[]): void {
     const [first, second] = values.map((value) => value ?? 'missing');
-    if (first !== second) this.fail('a change of a hash happens as a whole', `two fields are ${first} and ${second}`);
+    if (first !== second) this.fail('a change of a hash is atomic', `two fields are ${first} and ${second}`);
   }
 
   private set(hash: string, field: string, prng: Prng): HashWork {

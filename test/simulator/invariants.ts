@@ -245,7 +245,7 @@ export class Invariants implements DiskObserver {
     const { commit } = disk.durableHardState;
     if (type === 'normal' || commit >= index) return;
     this.fail(
-      'whoever has applied a membership change knows it after a restart',
+      'a node that has applied a membership change knows it after a restart',
       `node ${raftId} has applied the change at ${index}, and its disk knows what is committed up to ${commit}`,
     );
   }

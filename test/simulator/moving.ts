@@ -15,14 +15,14 @@ export function maybeMove(world: World, node: SimNode, prng: Prng): void {
   if (movingPercent === 0 || !prng.chance(movingPercent, 100)) return;
   const others = world.nodes.filter((other) => other !== node);
   // A joining node contacts only its configured addresses.
-  if (!others.every(hasPlace)) return;
+  if (!others.every(hasPosition)) return;
   const down = others.filter(({ proc }) => proc === undefined);
-  if (down.length > 0 && hasPlace(node) && prng.chance(1, 2)) node.changePlaces(prng.pick(down));
+  if (down.length > 0 && hasPosition(node) && prng.chance(1, 2)) node.swapMachines(prng.pick(down));
   else node.move(machines.vacant(world.name, prng));
   trace.record(time.nowMs, node.host, 'has moved', node.controlAddress);
   faults.add('node back at another address');
 }
 
-function hasPlace({ disk }: SimNode): boolean {
+function hasPosition({ disk }: SimNode): boolean {
   return disk.identity()?.clusterId !== undefined;
 }

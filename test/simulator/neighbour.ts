@@ -4,7 +4,7 @@
  * Each cluster must stay isolated and keep serving.
  */
 import type { Logger } from '../../src/base/log.js';
-import { NO_CAP } from '../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT } from '../../src/core/store/reclaim/memory-cap.js';
 import { SimCluster } from './cluster.js';
 import type { ScheduledFault } from './scenario/fault-parameters.js';
 import type { Parameters } from './scenario/parameters.js';
@@ -66,7 +66,7 @@ function parametersOf(parameters: Parameters): Parameters {
     ...parameters,
     schedule,
     addresses: { movingPercent: 100, neighbour: 'none' },
-    memoryRules: [NO_CAP],
+    memoryRules: [NO_LIMIT],
     workload: {
       ...workload,
       clients: CLIENTS,

@@ -33,7 +33,7 @@ export class SimNode {
   /** Whether an administrator is working on it. */
   beingReplaced = false;
   /** Whether an administrator has ever started to. */
-  hasBeenTakenOut = false;
+  hasBeenRemoved = false;
   private readonly world: ProcessWorld;
   private readonly options: NodeOptions;
   private machine: Machine;
@@ -141,7 +141,7 @@ export class SimNode {
   }
 
   /** Swaps the machines of two nodes. */
-  changePlaces(other: SimNode): void {
+  swapMachines(other: SimNode): void {
     assert(other.currentProcess === undefined, 'a node moves while nothing runs');
     const { machine } = this;
     this.move(other.machine);

@@ -79,7 +79,7 @@ export class RaftSimPlane implements SimPlane {
   private readonly dataSide: DataSide;
 
   constructor(world: World, { host, thread, prng, clock, disk, memoryRules, ...parts }: PlaneDeps) {
-    const submit = (requests: ControlRequests, onTaken: () => void): void => parts.submit(requests, onTaken);
+    const submit = (requests: ControlRequests, onHandled: () => void): void => parts.submit(requests, onHandled);
     const isQuiet = (): boolean => world.time.nowMs > world.parameters.safetyMs + DICTIONARIES_AFTER_HEALING_MS;
     const compression: Compression = new Compression({
       options: world.parameters.compresses ? simCompression(thread, prng.fork(), isQuiet) : undefined,

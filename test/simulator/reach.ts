@@ -21,7 +21,7 @@ const IN_ANY_MODE = [
   'masters replaced',
   'manual failovers',
 ] as const;
-/** Memory caps and near caches are drawn in ecc mode only. */
+/** Memory limits and near caches are drawn only in ecc mode. */
 const IN_ECC_MODE = [
   'writes refused for want of memory',
   'reads answered near',

@@ -38,8 +38,8 @@ export interface PlaneDeps {
   readonly watch: KeyWatch;
   /** Returns the node's cluster as its main thread knows it, or an empty string until then. */
   readonly clusterId: () => string;
-  /** Sends commands to the control side, which calls `onTaken` when it has handled them. */
-  submit(requests: ControlRequests, onTaken: () => void): void;
+  /** Sends commands to the control side, which calls `onHandled` when it has handled them. */
+  submit(requests: ControlRequests, onHandled: () => void): void;
   /** Runs a task later, on the control thread. */
   sendToControl(task: (control: ControlActor) => void): void;
   onDefect(error: unknown): void;

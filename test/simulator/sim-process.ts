@@ -142,7 +142,7 @@ export class SimProcess implements PeerListener {
       minReplicas: () => this.settings.minReplicas,
       watch: this.watch,
       clusterId: () => this.view?.clusterId ?? '',
-      submit: (requests, onTaken) => this.submit(requests, onTaken),
+      submit: (requests, onHandled) => this.submit(requests, onHandled),
       sendToControl: (task) => this.toControl.send(() => task(this.control)),
       onDefect,
     });
@@ -284,13 +284,13 @@ export class SimProcess implements PeerListener {
     return new RpcServer(plane, topology, NULL_METRICS);
   }
 
-  private submit(requests: ControlRequests, onTaken: () => void): void {
+  private submit(requests: ControlRequests, onHandled: () => void): void {
     for (const ticket of requests.reads) this.readFloors.set(ticket, this.world.invariants.readFloor);
     this.toControl.send(() => {
       this.control.submit(requests);
       // Events that were emitted meanwhile precede the reply.
       this.sendEvents();
-      this.toData.send(onTaken);
+      this.toData.send(onHandled);
     });
   }
 

@@ -12,7 +12,7 @@ const SLICE_MS = 0.02;
 /** The monotonic clock of a machine, which its threads share. It stops while the whole machine is paused. */
 export class MachineClock {
   private readonly time: VirtualTime;
-  private stoodStillMs = 0;
+  private pausedMs = 0;
   private stoppedAtMs: number | undefined;
 
   constructor(time: VirtualTime) {
@@ -20,7 +20,7 @@ export class MachineClock {
   }
 
   get nowMs(): number {
-    return (this.stoppedAtMs ?? this.time.nowMs) - this.stoodStillMs;
+    return (this.stoppedAtMs ?? this.time.nowMs) - this.pausedMs;
   }
 
   stop(): void {
@@ -28,7 +28,7 @@ export class MachineClock {
   }
 
   goOn(): void {
-    this.stoodStillMs += this.time.nowMs - (this.stoppedAtMs ?? this.time.nowMs);
+    this.pausedMs += this.time.nowMs - (this.stoppedAtMs ?? this.time.nowMs);
     this.stoppedAtMs = undefined;
   }
 }

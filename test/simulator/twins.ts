@@ -43,7 +43,7 @@ export class TwinWatch {
     const isParted = this.mayBeMissed && values.includes('');
     if (!isParted && new Set(values).size > 1) {
       const shown = values.map((value) => `"${value.slice(0, 12)}"`).join(' and ');
-      this.fail('a transaction happens as a whole', `two keys that are written together are ${shown}`);
+      this.fail('a transaction is atomic', `two keys that are written together are ${shown}`);
     }
   }
 }

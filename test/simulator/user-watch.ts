@@ -59,7 +59,7 @@ export class UserWatch {
     const place = this.history.indexOf(text, this.places.get(host));
     if (place < 0) {
       const names = users.map(({ name, role }) => `${name} (${role})`);
-      this.fail('users are those of the log', `${host} tells ${names.join(', ') || 'none'}`);
+      this.fail('users are those of the log', `${host} reports ${names.join(', ') || 'none'}`);
     }
     this.places.set(host, place);
     this.reported.set(host, text);

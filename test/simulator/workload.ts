@@ -131,7 +131,7 @@ export function toRequest({ key, input, lifetime = FOREVER }: Operation): KvRequ
     case 'append':
       return { type: 'append', key: name, value: bytes(input.value) };
     case 'lose':
-      assert(false, 'nobody asks for a loss');
+      assert(false, 'no client requests a loss');
   }
 }
 

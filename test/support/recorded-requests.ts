@@ -102,7 +102,7 @@ async function perform(client: DcacheClient, key: string, input: KvInput, option
     case 'append':
       return { type: 'append', length: await client.append(key, input.value, options) };
     case 'lose':
-      throw new TypeError('nobody asks for a loss');
+      throw new TypeError('no client requests a loss');
     default:
       return assertNever(input, 'kv operation');
   }

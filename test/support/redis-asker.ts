@@ -58,7 +58,7 @@ export class RedisAsker implements Asker {
       case 'append':
         return { type: 'append', length: Number(await send('APPEND', key, input.value)) };
       case 'lose':
-        throw new TypeError('nobody asks for a loss');
+        throw new TypeError('no client requests a loss');
       default:
         return assertNever(input, 'kv operation');
     }

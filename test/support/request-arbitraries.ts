@@ -107,7 +107,7 @@ const someKeyWrite: fc.Arbitrary<Exclude<KeyRequest, { type: 'get' | 'inspect' }
   fc.record({ type: fc.constant('change-hash' as const), key: someKey, change: someHashChange }),
 );
 
-const someHashQuestion: fc.Arbitrary<FieldQuery> = fc.oneof(
+const someFieldQuery: fc.Arbitrary<FieldQuery> = fc.oneof(
   fc.record({ type: fc.constant('fields' as const), names: someNames }),
   fc.constantFrom<FieldQuery>({ type: 'all' }, { type: 'any' }),
   fc.record({
@@ -127,7 +127,7 @@ const somePlainGet: fc.Arbitrary<Extract<KeyRequest, { type: 'get' }>> = fc
 
 const someGet: fc.Arbitrary<Extract<KeyRequest, { type: 'get' }>> = fc.oneof(
   { weight: 2, arbitrary: somePlainGet },
-  fc.record({ type: fc.constant('get' as const), key: someKey, hash: someHashQuestion }),
+  fc.record({ type: fc.constant('get' as const), key: someKey, hash: someFieldQuery }),
 );
 
 /** The requests that a transaction may contain. */

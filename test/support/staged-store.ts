@@ -10,7 +10,7 @@ import { finished } from '../../src/base/paced.js';
 import { NEWEST_CLUSTER_VERSION } from '../../src/core/cluster/cluster-version.js';
 import type { BatchWrite, LoggedWrite } from '../../src/core/store/log/logged-writes.js';
 import { decodeWriteBatch, encodeWriteBatch } from '../../src/core/store/log/write-batch.js';
-import { type MemoryRules, NO_CAP } from '../../src/core/store/reclaim/memory-cap.js';
+import { type MemoryRules, NO_LIMIT } from '../../src/core/store/reclaim/memory-cap.js';
 import { isWrite, type Script, type WriteReply } from '../../src/core/store/requests.js';
 import type { ScriptEngine, StagedProgram } from '../../src/core/store/scripts.js';
 import { SegmentKvStore } from '../../src/core/store/segment-kv-store.js';
@@ -38,7 +38,7 @@ export class StagedStore {
   claim: StagedRunDeps['claim'] = { onUsage: () => undefined };
   readonly engine = new NodeScripts(NULL_LOGGER, new KeyWatch()).engine;
 
-  constructor(rules: MemoryRules = NO_CAP) {
+  constructor(rules: MemoryRules = NO_LIMIT) {
     this.engine.clusterVersion = () => NEWEST_CLUSTER_VERSION;
     this.store.onFounded('staged');
     this.store.setMemoryRules({
@@ -126,9 +126,9 @@ export class StagedStore {
       recordsNeeded: () => [],
       isAboutLost: () => false,
     };
-    const terms = { nowMs: store.timeMs, maxBytes: 1_024, takers: 0 };
+    const terms = { nowMs: store.timeMs, maxBytes: 1_024, consumers: 0 };
     return {
-      areTogether: () => true,
+      areColocated: () => true,
       skewOf: () => 0,
       isLocal: () => false,
       tryLock: () => undefined,

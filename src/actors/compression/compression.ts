@@ -52,7 +52,7 @@ export interface CompressionDeps {
   readonly view: () => ClusterView | undefined;
   /** Returns the stores that this node may read. */
   readonly stores: () => readonly SegmentStore[];
-  readonly submit: (requests: ControlRequests, onTaken: () => void) => void;
+  readonly submit: (requests: ControlRequests, onHandled: () => void) => void;
 }
 
 export class Compression {

@@ -149,7 +149,7 @@ export class ControlActor implements PeerHandler {
       prng: this.prng.fork(),
       onEnrollment: (enrollment) => {
         this.founding = undefined;
-        this.identity.takePlace(enrollment);
+        this.identity.enroll(enrollment);
         this.deps.logger.info(
           { raftId: enrollment.raftId },
           enrollment.type === 'found' ? 'bootstrapping a new cluster' : 'joined the cluster',

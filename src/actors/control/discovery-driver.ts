@@ -12,7 +12,7 @@ import type { ControlSender, PeerTransport } from './ports.js';
 
 export interface DiscoveryDriverDeps {
   readonly options: DiscoveryOptions;
-  readonly raft: Pick<RaftStateMachine, 'status' | 'patience' | 'transferLeader'>;
+  readonly raft: Pick<RaftStateMachine, 'status' | 'timeoutFactor' | 'transferLeader'>;
   readonly members: MemberTable;
   readonly transport: Pick<PeerTransport, 'sendControl' | 'connected'>;
   readonly emit: (view: DiscoveryView) => void;
@@ -80,7 +80,7 @@ export class DiscoveryDriver {
     return {
       term: hardState.term,
       leader: softState.leader,
-      patience: raft.patience,
+      timeoutFactor: raft.timeoutFactor,
       members: members.snapshot(),
       connected: transport.connected(),
     };

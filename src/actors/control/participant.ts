@@ -253,7 +253,7 @@ export class Participant {
     return true;
   }
 
-  // ------------------------------------------------------------------ what comes out of the core
+  // ------------------------------------------------------------------ effects of the core
 
   private newRaft(): RaftStateMachine {
     const { options, identity, state, log, scheduler, logger, prng } = this.deps;

@@ -182,7 +182,7 @@ export class FetchedKeys {
   /** The names of the missing keys on which clients are blocked. */
   private awaited: Set<string> | undefined;
   /** Whether a run was answered that no client is blocked on a key that had not been fetched. */
-  private hasGuessedTakers = false;
+  private hasGuessedConsumers = false;
   private hasReserved = false;
 
   get size(): number {
@@ -225,10 +225,10 @@ export class FetchedKeys {
   }
 
   /** For a missing key, it only distinguishes between none and some. */
-  takersOf(key: Uint8Array): number {
+  consumersOf(key: Uint8Array): number {
     const known = this.want(key);
-    this.hasGuessedTakers ||= known === undefined && this.hasMisses;
-    return known?.snapshot.takers ?? Number(this.awaited?.has(toLatin1(key)) === true);
+    this.hasGuessedConsumers ||= known === undefined && this.hasMisses;
+    return known?.snapshot.consumers ?? Number(this.awaited?.has(toLatin1(key)) === true);
   }
 
   reservedMs(key: Uint8Array): number | undefined {
@@ -237,7 +237,7 @@ export class FetchedKeys {
 
   onAwaited(key: Uint8Array): void {
     (this.awaited ??= new Set()).add(toLatin1(key));
-    if (this.hasGuessedTakers) this.areGuessesRight = false;
+    if (this.hasGuessedConsumers) this.areGuessesRight = false;
   }
 
   onFound(key: Uint8Array, snapshot: KeySnapshot): void {

@@ -23,7 +23,7 @@ export interface KeySnapshot {
   readonly of: Collection | undefined;
   readonly fieldCount: number;
   /** The number of clients that are blocked on the key. */
-  readonly takers: number;
+  readonly consumers: number;
   /** The age of its reservation for them, if it has one. From cluster version 10 on. */
   readonly reservedMs?: number | undefined;
   /** The value or all fields if `isWhole`, and otherwise some fields. */
@@ -56,7 +56,7 @@ export interface SnapshotTerms {
   readonly maxBytes: number;
   /** A key with a shorter TTL is included whatever `maxBytes` is, unless it is large (I54 c). */
   readonly horizonMs?: number | undefined;
-  readonly takers: number;
+  readonly consumers: number;
   readonly reservedMs?: number | undefined;
 }
 
@@ -64,7 +64,7 @@ export interface SnapshotTerms {
 export function snapshotOf(
   decisions: SnapshotReader,
   key: Uint8Array,
-  { nowMs, maxBytes, horizonMs = 0, takers, reservedMs }: SnapshotTerms,
+  { nowMs, maxBytes, horizonMs = 0, consumers, reservedMs }: SnapshotTerms,
 ): KeySnapshot | undefined {
   const found = decisions.read({ type: 'inspect', key, opens: true }, nowMs);
   if (found.type !== 'inspect' || !found.found) return undefined;
@@ -77,7 +77,7 @@ export function snapshotOf(
   const value = whole?.type === 'get' ? whole.value : null;
   const hasTree = !isSmall && maxBytes > 0 && reader !== undefined && of !== 'hash' && of !== 'set';
   const content = value ?? (hasTree ? encodeFields(endPagesOf(reader, of, valueBytes)) : EMPTY_BYTES);
-  return { version, expiresAtMs, valueBytes, of, fieldCount, takers, reservedMs, content, isWhole: value !== null };
+  return { version, expiresAtMs, valueBytes, of, fieldCount, consumers, reservedMs, content, isWhole: value !== null };
 }
 
 /** The fast path of `snapshotOf` for a small string that has not expired. */
@@ -85,7 +85,7 @@ export function trySnapshotOfString(
   store: SegmentStore,
   key: Uint8Array,
   maxBytes: number,
-  takers: number,
+  consumers: number,
 ): KeySnapshot | undefined {
   if (store.peek(key) !== 'hit') return undefined;
   const { entry } = store;
@@ -94,7 +94,7 @@ export function trySnapshotOfString(
   const expiresAtMs = wallExpiry(entry.expiresAtMs || Infinity, store.clockOffsetMs);
   const content = entry.copyOfValue(SLAB);
   store.touchTag(tag);
-  return { version, expiresAtMs, valueBytes, of: undefined, fieldCount: 0, takers, content, isWhole: true };
+  return { version, expiresAtMs, valueBytes, of: undefined, fieldCount: 0, consumers, content, isWhole: true };
 }
 
 function endPagesOf(reader: FieldReader, of: Collection | undefined, valueBytes: number): readonly Field[] {
@@ -128,10 +128,10 @@ const RESERVED = 2;
 
 export function writeSnapshot(writer: ByteWriter, snapshot: KeySnapshot | undefined, isAwaited = false): void {
   if (snapshot === undefined) return void writer.uint8(isAwaited ? AWAITED_KIND : 0);
-  const { version, expiresAtMs, valueBytes, of, fieldCount, takers, reservedMs, content, isWhole } = snapshot;
+  const { version, expiresAtMs, valueBytes, of, fieldCount, consumers, reservedMs, content, isWhole } = snapshot;
   writer.uint8(of === undefined ? 1 : 2 + collectionNumber(of)).varint(version);
   writer.varint(expiresAtMs === null ? 0 : expiresAtMs + 1).varint(valueBytes);
-  writer.varint(fieldCount).varint(takers).lengthAndBytes(content);
+  writer.varint(fieldCount).varint(consumers).lengthAndBytes(content);
   writer.uint8((isWhole ? WHOLE : 0) | (reservedMs === undefined ? 0 : RESERVED));
   if (reservedMs !== undefined) writer.varint(Math.ceil(reservedMs));
 }
@@ -141,7 +141,7 @@ export function readSnapshot(reader: ByteReader, onAwaited?: () => void): KeySna
   if (kind === AWAITED_KIND) return void onAwaited?.();
   if (kind === 0) return undefined;
   const [version, end, valueBytes] = [reader.varint(), reader.varint(), reader.varint()];
-  const [fieldCount, takers] = [reader.varint(), reader.varint()];
+  const [fieldCount, consumers] = [reader.varint(), reader.varint()];
   const [content, flags] = [reader.lengthAndBytes(), reader.uint8()];
   return {
     version,
@@ -149,7 +149,7 @@ export function readSnapshot(reader: ByteReader, onAwaited?: () => void): KeySna
     valueBytes,
     of: kind === 1 ? undefined : collectionOf(kind - 2),
     fieldCount,
-    takers,
+    consumers,
     reservedMs: (flags & RESERVED) === 0 ? undefined : reader.varint(),
     content,
     isWhole: (flags & WHOLE) !== 0,

@@ -70,8 +70,8 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     if (this.outOfService !== undefined) return this.outOfService;
     const { map, view, reportedObstacle: obstacle } = this;
     if (view === undefined) return 'the node is starting';
-    const trouble = this.shortage ?? this.deps.troubles.worst;
-    if (obstacle === undefined && trouble !== undefined) return trouble.message;
+    const unavailable = this.shortage ?? this.deps.troubles.worst;
+    if (obstacle === undefined && unavailable !== undefined) return unavailable.message;
     const orphan = this.routes.find(({ primary }) => primary === undefined)?.name;
     const serves = obstacle === undefined && this.shortage === undefined && map.groups.length > 0;
     return serves && orphan === undefined ? undefined : noPrimaryError(this.knowledge, orphan).message;
@@ -195,8 +195,8 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
   /** Routes the request to the primary of the partition. */
   private take(pending: PendingRequest, route: Route): void {
     const { name, primary, address } = route;
-    const trouble = this.isImpaired ? this.deps.troubles.withoutPrimary(name) : undefined;
-    if (trouble !== undefined) return pending.failed(this.shortage ?? trouble);
+    const unavailable = this.isImpaired ? this.deps.troubles.withoutPrimary(name) : undefined;
+    if (unavailable !== undefined) return pending.failed(this.shortage ?? unavailable);
     if (primary === undefined) return this.park(pending);
     if (primary === this.deps.self) {
       if (!this.deps.serve(name, pending)) this.park(pending);

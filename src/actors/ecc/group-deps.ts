@@ -55,7 +55,7 @@ export interface NodeDeps {
   readonly rebuildDelayMs: number;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  /** Returns whether `shortage`, `troubles` or `diskTrouble` may report a problem. */
+  /** Returns whether `shortage`, `troubles` or `diskProblem` may report a problem. */
   readonly isImpaired: () => boolean;
   shortage(): DcacheError | undefined;
   readonly troubles: UnavailableGroups;
@@ -65,7 +65,7 @@ export interface NodeDeps {
   readonly workingMemory: WorkingMemory;
   giveBack(pending: PendingRequest): void;
   /** Returns the error for writes while the journal waits for a failed disk. */
-  diskTrouble(): DcacheError | undefined;
+  diskProblem(): DcacheError | undefined;
   /** Whether acknowledgements wait for a disk that has failed or hangs. */
   isDiskStuck(): boolean;
   /** Called when the data that this node restored for that group from disk is less than it had acknowledged. */

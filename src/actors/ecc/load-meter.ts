@@ -50,9 +50,9 @@ export class LoadMeter {
     const total = answered.reduce((sum, position) => sum + position.answered, 0);
     const millionths = ((cpuTimeMs - this.cpuTimeBefore) * 1e6) / passedMs;
     const next = new Map<number, Known>();
-    for (const { group, requests, answered: ofPlace } of answered) {
+    for (const { group, requests, answered: ofPosition } of answered) {
       const { sinceMs, processor } = this.known.get(group) ?? { sinceMs: nowMs, processor: 0 };
-      const share = total === 0 ? 0 : (millionths * ofPlace) / total;
+      const share = total === 0 ? 0 : (millionths * ofPosition) / total;
       // While the position is new here, this is the average since its arrival.
       const part = sinceMs === nowMs ? 0 : passedMs / Math.min(AVERAGE_MS, nowMs - sinceMs);
       next.set(group, { sinceMs, requests, processor: processor + (share - processor) * Math.min(1, part) });

@@ -22,7 +22,7 @@ import type { PrimaryPartition, Replica } from './replica.js';
 import { lacksReplicas, replicaRefusal } from './write-redundancy.js';
 
 /** Long enough for an orchestrator to stop the remaining nodes after the first one has handed over. */
-const DEFERRED_UPKEEP_MS = 30_000;
+const DEFERRED_MAINTENANCE_MS = 30_000;
 
 export class LocalGroup implements GroupPort {
   readonly id: number;
@@ -139,7 +139,7 @@ export class LocalGroup implements GroupPort {
     this.deps.onOldDisk(this.id);
   }
 
-  // ------------------------------------------------------------------ what is rare
+  // ------------------------------------------------------------------ rare events
 
   get isAtRest(): boolean {
     return this.restingReport !== undefined && !this.isDue;
@@ -186,11 +186,11 @@ export class LocalGroup implements GroupPort {
   }
 
   /** Whether expiry and cleaning wait, because their entries would outdate the copy of a node that has left (I35 b, I64 c). */
-  get defersUpkeep(): boolean {
+  get defersMaintenance(): boolean {
     if (this.lacksReplicas) return true;
     if (this.departedSinceMs === undefined) return false;
     const { scheduler, spec } = this.deps;
-    return !spec.memory.isShort && scheduler.nowMs() - this.departedSinceMs < DEFERRED_UPKEEP_MS;
+    return !spec.memory.isShort && scheduler.nowMs() - this.departedSinceMs < DEFERRED_MAINTENANCE_MS;
   }
 
   private noteDeparted(group: Group): void {
@@ -214,13 +214,13 @@ export class LocalGroup implements GroupPort {
     return isHeld ? { ...report, letGo: [] } : report;
   }
 
-  upkeep(): void {
-    this.recovery.upkeep();
+  maintenance(): void {
+    this.recovery.maintenance();
     for (const [position, holds] of this.holds) {
       const primary = this.services[position]?.primary;
       if (holds.isEmpty || primary?.serving !== true) continue;
       const { store } = primary;
-      holds.upkeep(tracksReads(store.cap.policy) ? (tag) => store.touchTag(tag) : undefined);
+      holds.maintenance(tracksReads(store.cap.policy) ? (tag) => store.touchTag(tag) : undefined);
     }
   }
 
@@ -319,7 +319,7 @@ export class LocalGroup implements GroupPort {
       replicaRefusal: () =>
         this.lacksReplicas ? replicaRefusal(this.group, spec.k, this.deps.minReplicas()) : undefined,
       shortage: () => this.deps.shortage() ?? this.deps.troubles.withoutMember({ group: this.id, position }),
-      diskTrouble: () => this.deps.diskTrouble(),
+      diskProblem: () => this.deps.diskProblem(),
       isDiskStuck: () => this.deps.isDiskStuck(),
       onChanged: () => this.deps.steps.later(this),
       giveBack: (pending) => this.deps.giveBack(pending),

@@ -32,7 +32,7 @@ import { newGroupReplica, type Replica } from './replica.js';
 import type { RestoredImages } from './restored-images.js';
 
 /** The maintenance rounds between searches for evictable raw segments, each of which scans all segments. */
-const UPKEEPS_PER_ADOPTION = 20;
+const ROUNDS_PER_ADOPTION = 20;
 
 export interface LocalGroupsDeps extends NodeDeps {
   /** Substitutes another core, for tests. */
@@ -59,7 +59,7 @@ export class LocalGroups {
   private map: ClusterMap = EMPTY_MAP;
   readonly scrubber: Scrubber;
   private readonly steps: GroupSteps;
-  private upkeeps = 0;
+  private maintenanceRounds = 0;
   private policy: EvictionPolicy;
   private readonly reclaim: MemoryReclaim;
   private readonly groupParts: GroupDeps;
@@ -145,7 +145,7 @@ export class LocalGroups {
 
   /** No value of which this node is primary is compressed with a dictionary numbered lower than this (I21). */
   get packedFrom(): number {
-    return Math.min(Number.MAX_SAFE_INTEGER, ...this.services.map(({ upkeep }) => upkeep.packedFrom));
+    return Math.min(Number.MAX_SAFE_INTEGER, ...this.services.map(({ maintenance }) => maintenance.packedFrom));
   }
 
   /** The stores that this node may read. */
@@ -341,7 +341,7 @@ export class LocalGroups {
     this.pumpAllLater();
   }
 
-  upkeep(): void {
+  maintenance(): void {
     const { memory } = this.deps.spec;
     memory.descend();
     memory.resync.review(this.deps.scheduler.nowMs());
@@ -350,10 +350,10 @@ export class LocalGroups {
     this.watch.observe(streams, this.map, this.deps.scheduler.nowMs());
     for (const service of this.services) service.forgetSettled();
     for (const group of this.groups.values()) {
-      if (!group.defersUpkeep) for (const service of group.led()) this.keepUp(service);
+      if (!group.defersMaintenance) for (const service of group.led()) this.keepUp(service);
     }
-    for (const group of this.groups.values()) group.upkeep();
-    if (this.upkeeps++ % UPKEEPS_PER_ADOPTION !== 0) return;
+    for (const group of this.groups.values()) group.maintenance();
+    if (this.maintenanceRounds++ % ROUNDS_PER_ADOPTION !== 0) return;
     for (const group of this.groups.values()) group.trimCache();
     if (this.lacksInherited) this.repairRestored();
   }
@@ -380,7 +380,7 @@ export class LocalGroups {
     this.keptUp.add(service);
     this.slices.add(() => {
       this.keptUp.delete(service);
-      if (!this.stopped && service.upkeep.step()) this.keepUp(service);
+      if (!this.stopped && service.maintenance.step()) this.keepUp(service);
     });
   }
 

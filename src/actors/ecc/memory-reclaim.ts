@@ -31,7 +31,7 @@ const USUAL_DEAD_SHARE = 1 / 8;
 /** The part of PartitionService that this module uses. */
 interface PrimaryService {
   readonly primary: PrimaryPartition;
-  readonly upkeep: Pick<PartitionMaintenance, 'relieve' | 'relieveMembers' | 'cleanForMembers'>;
+  readonly maintenance: Pick<PartitionMaintenance, 'relieve' | 'relieveMembers' | 'cleanForMembers'>;
 }
 
 export interface MemoryReclaimDeps {
@@ -68,7 +68,7 @@ export class MemoryReclaim {
     const { memory } = this.deps;
     const services = [...this.deps.services()];
     this.helping = false;
-    for (const { upkeep } of services) if (upkeep.cleanForMembers(memory.unitBytes / 2)) this.helping = true;
+    for (const { maintenance } of services) if (maintenance.cleanForMembers(memory.unitBytes / 2)) this.helping = true;
     if (memory.isShort) this.deps.trimCaches();
     if (memory.isShort) return this.relieve(services.filter(({ primary }) => primary.serving));
     memory.onEase();
@@ -78,7 +78,7 @@ export class MemoryReclaim {
     if (!services.some(({ primary }) => primary.memory.mayBeAskedToReclaim)) return;
     for (const service of services) {
       this.helping ||= service.primary.memory.isAskedToReclaim;
-      service.upkeep.relieveMembers(memory.unitBytes / 2);
+      service.maintenance.relieveMembers(memory.unitBytes / 2);
     }
   }
 
@@ -90,7 +90,7 @@ export class MemoryReclaim {
     const neededBytes = memory.missingBytes - comingBytes - deadBytesOf(services);
     const cleansAny = (): boolean =>
       services.some(
-        (service) => deadBytesOf([service]) > 0 && service.upkeep.relieve(budgetBytes, { onlyCleans: true }),
+        (service) => deadBytesOf([service]) > 0 && service.maintenance.relieve(budgetBytes, { onlyCleans: true }),
       );
     if (this.remoteCleaning.shouldAwait(neededBytes, this.deps.nowMs())) {
       // Otherwise the node would ask partitions with colder values to evict.
@@ -111,14 +111,15 @@ export class MemoryReclaim {
       if (service === undefined) continue;
       const onlyCleans =
         service.primary.store.coldestAt > coldUntil || memory.isEnough(comingBytes + deadBytesOf(services));
-      if (service.upkeep.relieve(budgetBytes, { onlyCleans })) hasGained = true;
+      if (service.maintenance.relieve(budgetBytes, { onlyCleans })) hasGained = true;
     }
     // The dead bytes may be in a partition that this step has not reached.
     hasGained ||= neededBytes <= 0 && cleansAny();
     // With more partitions than steps, the others may still have reclaimable memory.
     if (!hasGained && services.length > MAX_STEPS && this.turn % services.length >= MAX_STEPS) return;
     // Only the values of an acting primary remain, which are evicted last.
-    if (!hasGained) hasGained = services.some((service) => service.upkeep.relieve(budgetBytes, { isLastResort: true }));
+    if (!hasGained)
+      hasGained = services.some((service) => service.maintenance.relieve(budgetBytes, { isLastResort: true }));
     memory.onReclaim(hasGained);
     if (hasGained) this.parity = undefined;
     else this.callOnOthers();

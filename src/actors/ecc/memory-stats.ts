@@ -40,7 +40,7 @@ export function freeBytesOf(memory: NodeMemory | undefined, capBytes: number): n
   return Math.min(Number.MAX_SAFE_INTEGER, Math.floor(memory?.freeBytes ?? capBytes));
 }
 
-export function underCap(memory: NodeMemory | undefined, capBytes: number): EccMemory {
+export function underLimit(memory: NodeMemory | undefined, capBytes: number): EccMemory {
   if (capBytes === Infinity) return { capBytes: 0, freeBytes: 0, reserveBytes: 0 };
   return { capBytes, freeBytes: freeBytesOf(memory, capBytes), reserveBytes: memory?.reserveBytes ?? 0 };
 }

@@ -65,7 +65,7 @@ export function openGroups(
     scripts: deps.scripts,
     watch: deps.watch,
     ...(newReplica === undefined ? {} : { newReplica }),
-    diskTrouble: () => checkpoints?.refusal,
+    diskProblem: () => checkpoints?.refusal,
     isDiskStuck: () => checkpoints?.isStuck === true,
     pool,
     links: { send: (to, message) => peers.links?.send(to, message) },

@@ -116,8 +116,8 @@ export interface Coding {
 
 /** The shard store's outputs to the control thread and the node. */
 export interface ShardStoreEvents {
-  /** Submits requests to the control thread. `onTaken` is called once it has handled them. */
-  submit(requests: ControlRequests, onTaken: () => void): void;
+  /** Submits requests to the control thread. `onHandled` is called once it has handled them. */
+  submit(requests: ControlRequests, onHandled: () => void): void;
   /** Sets the content of the next heartbeats. */
   report(report: DataReport): void;
   /** Reports that the snapshot is durable, or could not be written. */
@@ -166,7 +166,7 @@ export interface ShardStoreDeps extends ShardStoreEvents {
    * Called when the node's existing share of the cluster does not fit. Returns whether `memoryRules.maxBytes` has been
    * raised.
    */
-  readonly tryRaiseCap?: (neededBytes: number, isResyncing: boolean) => boolean;
+  readonly tryRaiseLimit?: (neededBytes: number, isResyncing: boolean) => boolean;
   /** The erasure code that the node was started with. */
   readonly code: Code;
   /** How large values are split. Defaults to the values in LIMITS. */

@@ -94,8 +94,8 @@ export class ReadConfirmation {
     if (this.others.length === 0) return reads.forEach((onKnown) => onKnown(true));
     const requestId = this.nextRequestId++;
     this.rounds.set(requestId, { askedAtMs: scheduler.nowMs(), reads, missing: this.others });
-    const question = { type: 'shard-request', group: this.group.id, requestId, stripe: NO_STRIPE } as const;
-    for (const { nodeId } of this.others) this.deps.send(nodeId, question);
+    const confirmation = { type: 'shard-request', group: this.group.id, requestId, stripe: NO_STRIPE } as const;
+    for (const { nodeId } of this.others) this.deps.send(nodeId, confirmation);
     this.checkLater();
   }
 

@@ -7,7 +7,7 @@ import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
 import type { ShardStoreDeps } from './ports.js';
 import type { Replica } from './replica.js';
 
-type ResyncWatchDeps = Pick<ShardStoreDeps, 'tryRaiseCap' | 'memoryRules' | 'logger'>;
+type ResyncWatchDeps = Pick<ShardStoreDeps, 'tryRaiseLimit' | 'memoryRules' | 'logger'>;
 
 export class ResyncWatch {
   readonly backoff = new ResyncBackoff();
@@ -21,10 +21,10 @@ export class ResyncWatch {
   /** @param memory Undefined until the groups are known. */
   check(replicas: readonly Replica[], memory: NodeMemory | undefined, nowMs: number): void {
     if (replicas.every(({ isInSync }) => isInSync)) this.backoff.onInSync();
-    if (memory?.exceedsCap === true) this.tryRaiseCap(memory, false);
+    if (memory?.exceedsLimit === true) this.tryRaiseLimit(memory, false);
     if (!replicas.some(({ lacksMemory }) => lacksMemory)) return;
     const pauseMs = this.backoff.onLack(nowMs);
-    if (pauseMs === undefined || this.tryRaiseCap(memory, true)) return;
+    if (pauseMs === undefined || this.tryRaiseLimit(memory, true)) return;
     const { maxBytes } = this.deps.memoryRules;
     this.deps.logger.warn(
       { maxBytes, pauseMs },
@@ -33,9 +33,9 @@ export class ResyncWatch {
     );
   }
 
-  tryRaiseCap(memory: NodeMemory | undefined, isResyncing: boolean): boolean {
-    if (memory === undefined || this.deps.tryRaiseCap?.(memory.neededCapBytes, isResyncing) !== true) return false;
-    memory.onCapRaised();
+  tryRaiseLimit(memory: NodeMemory | undefined, isResyncing: boolean): boolean {
+    if (memory === undefined || this.deps.tryRaiseLimit?.(memory.neededLimitBytes, isResyncing) !== true) return false;
+    memory.onLimitRaised();
     return true;
   }
 

@@ -6,9 +6,9 @@
 import { untilNext, type Scheduler } from '../../base/scheduling/scheduler.js';
 
 const TICK_MS = 10;
-const UPKEEP_TICKS = 5;
+const MAINTENANCE_TICKS = 5;
 /** The number of ticks merged into one while the node is idle. */
-const RARE_TICKS = 10 * UPKEEP_TICKS;
+const RARE_TICKS = 10 * MAINTENANCE_TICKS;
 /** The number of idle ticks after which ticks are merged. */
 const QUIET_TICKS = 20;
 
@@ -18,7 +18,7 @@ export interface TicksDeps {
   isAtRest(): boolean;
   /** @param lateMs How late the tick fired, which measures the load on the thread. */
   onTick(lateMs: number): void;
-  onUpkeep(): void;
+  onMaintenance(): void;
 }
 
 export class Ticks {
@@ -61,7 +61,7 @@ export class Ticks {
     const { scheduler } = this.deps;
     this.cancel(); // A tick that found work has already scheduled the next one.
     const isQuiescent = this.ticksWithoutWork >= QUIET_TICKS && this.deps.isAtRest();
-    const ticks = !isQuiescent ? 1 : this.ticksWithoutRequests < QUIET_TICKS ? UPKEEP_TICKS : RARE_TICKS;
+    const ticks = !isQuiescent ? 1 : this.ticksWithoutRequests < QUIET_TICKS ? MAINTENANCE_TICKS : RARE_TICKS;
     this.together = ticks;
     const nowMs = scheduler.nowMs();
     const delayMs = isQuiescent ? untilNext(ticks * TICK_MS, nowMs) : TICK_MS;
@@ -71,9 +71,9 @@ export class Ticks {
       this.ticksWithoutRequests += ticks;
       this.ticks += ticks;
       this.deps.onTick(scheduler.nowMs() - dueMs);
-      if (this.ticks >= UPKEEP_TICKS) {
+      if (this.ticks >= MAINTENANCE_TICKS) {
         this.ticks = 0;
-        if (!this.stopped) this.deps.onUpkeep();
+        if (!this.stopped) this.deps.onMaintenance();
       }
       if (!this.stopped) this.next();
     });

@@ -71,10 +71,10 @@ export class UnavailableGroups {
   private ofGroup(id: number, concerned: (group: Group) => readonly GroupMember[]): DcacheError | undefined {
     if (this.reported.length === 0) return undefined; // This runs for every request.
     const group = this.map.groups[id];
-    const trouble = this.current.find((reported) => reported.group === id);
-    if (group === undefined || trouble === undefined) return undefined;
-    const down = new Set([...trouble.over, ...trouble.silent]);
-    return concerned(group).some(({ nodeId }) => down.has(nodeId)) ? errorOf(trouble) : undefined;
+    const unavailable = this.current.find((reported) => reported.group === id);
+    if (group === undefined || unavailable === undefined) return undefined;
+    const down = new Set([...unavailable.over, ...unavailable.silent]);
+    return concerned(group).some(({ nodeId }) => down.has(nodeId)) ? errorOf(unavailable) : undefined;
   }
 }
 

@@ -11,13 +11,13 @@ const REPORT_MS = 5;
  * The maximum number of batches that the control side has not taken yet. If it stalls, for example on a slow disk,
  * further requests wait here, where they can time out with the definite outcome that they were not applied.
  */
-const MAX_UNTAKEN = 32;
+const MAX_IN_FLIGHT = 32;
 
 export interface ControlSubmitterDeps {
   readonly scheduler: Scheduler;
   readonly stateMachine: StateMachine;
-  /** Submits requests to the control side, which calls `onTaken` once it has handled them. */
-  submit(requests: ControlRequests, onTaken: () => void): void;
+  /** Submits requests to the control side, which calls `onHandled` once it has handled them. */
+  submit(requests: ControlRequests, onHandled: () => void): void;
 }
 
 export class ControlSubmitter {
@@ -27,7 +27,7 @@ export class ControlSubmitter {
   /** Set while a standalone report of the applied index is scheduled. */
   private cancelReport: (() => void) | undefined;
   /** The number of batches that the control side has not taken yet; at most MAX_UNTAKEN. */
-  private untaken = 0;
+  private inFlight = 0;
 
   /** @param onSpace Called when `isFull` ceases to hold. */
   constructor(deps: ControlSubmitterDeps, onSpace: () => void) {
@@ -36,20 +36,20 @@ export class ControlSubmitter {
   }
 
   get isFull(): boolean {
-    return this.untaken >= MAX_UNTAKEN;
+    return this.inFlight >= MAX_IN_FLIGHT;
   }
 
   /** Submits the requests of one event-loop iteration, which may be none, and reports the applied index. */
-  flush(proposals: readonly Proposal[], question: number | undefined): void {
-    if (proposals.length === 0 && question === undefined) return this.reportAppliedLater();
+  flush(proposals: readonly Proposal[], readIndexId: number | undefined): void {
+    if (proposals.length === 0 && readIndexId === undefined) return this.reportAppliedLater();
     const applied = (this.reportedApplied = this.deps.stateMachine.appliedIndex);
-    this.submit({ proposals, reads: question === undefined ? [] : [question], applied });
+    this.submit({ proposals, reads: readIndexId === undefined ? [] : [readIndexId], applied });
   }
 
   submit(requests: ControlRequests): void {
-    this.untaken++;
+    this.inFlight++;
     this.deps.submit(requests, () => {
-      if (this.untaken-- === MAX_UNTAKEN) this.onSpace();
+      if (this.inFlight-- === MAX_IN_FLIGHT) this.onSpace();
     });
   }
 

@@ -24,7 +24,7 @@ interface MaintenanceInProgress {
   index: number | undefined;
 }
 
-export interface LogUpkeepDeps {
+export interface LogMaintenanceDeps {
   readonly store: KvStore;
   readonly clock: RaftModeClock;
   readonly writes: WritePath;
@@ -33,13 +33,13 @@ export interface LogUpkeepDeps {
   view(): ClusterView | undefined;
 }
 
-export class LogUpkeep {
-  private readonly deps: LogUpkeepDeps;
+export class LogMaintenance {
+  private readonly deps: LogMaintenanceDeps;
   private entry: MaintenanceInProgress | undefined;
   /** The rules of the last batch, which the store may not have applied yet. */
   private proposedRules: MemoryRules | undefined;
 
-  constructor(deps: LogUpkeepDeps) {
+  constructor(deps: LogMaintenanceDeps) {
     this.deps = deps;
   }
 
@@ -52,7 +52,7 @@ export class LogUpkeep {
     const { store, clock, writes } = this.deps;
     const isDue = clock.isEntryDue(now) || !sameRules(store.memoryRules, this.memoryRules);
     if (!isDue && repacked === undefined) return undefined;
-    const proposal = writes.proposeUpkeep(this.batchHeader(now), repacked);
+    const proposal = writes.proposeMaintenance(this.batchHeader(now), repacked);
     this.entry = { ticket: proposal.ticket, term: this.deps.view()?.term ?? 0, index: undefined };
     return proposal;
   }

@@ -34,10 +34,10 @@ export class RaftModeClock {
 
   /** Whether the leader should log `now` although no client writes. */
   isEntryDue(now: LogTime): boolean {
-    const { timeMs, clockOffsetMs, upkeepDueMs, expiryPause } = this.store;
+    const { timeMs, clockOffsetMs, maintenanceDueMs, expiryPause } = this.store;
     if (expiryPause?.sinceMs !== this.pausedSinceMs) return true;
     const nextMs = expiryPause === undefined ? now.timeMs : Math.max(timeMs, Math.min(now.timeMs, expiryPause.sinceMs));
-    if (upkeepDueMs <= nextMs || clockOffsetMs !== now.clockOffsetMs) return true;
-    return clockOffsetMs > 0 && upkeepDueMs < Infinity && nextMs - timeMs >= CLOCK_ENTRY_INTERVAL_MS;
+    if (maintenanceDueMs <= nextMs || clockOffsetMs !== now.clockOffsetMs) return true;
+    return clockOffsetMs > 0 && maintenanceDueMs < Infinity && nextMs - timeMs >= CLOCK_ENTRY_INTERVAL_MS;
   }
 }

@@ -12,7 +12,7 @@ import type { PendingRequest } from '../data/pending-request.js';
 /** A read, or a script that may need no log entry (unlogged-scripts.ts). */
 export type PendingRead = PendingRequest<ReadRequest | ScriptedTransaction>;
 
-interface Question {
+interface ReadBatch {
   readonly askedAtMs: number;
   readonly reads: readonly PendingRead[];
 }
@@ -24,7 +24,7 @@ interface Waiting {
 
 export class ReadPath {
   private queue: PendingRead[] = [];
-  private readonly questions = new Map<number, Question>();
+  private readonly batches = new Map<number, ReadBatch>();
   /**
    * The waiting reads in ascending index order. Later requests may be answered earlier, so the list is kept sorted on
    * insertion.
@@ -49,29 +49,29 @@ export class ReadPath {
   }
 
   /** Returns the ticket of this iteration's read-index request, or undefined if no reads are queued. */
-  takeQuestion(nowMs: number): number | undefined {
+  takeBatch(nowMs: number): number | undefined {
     const reads = this.takeQueue().filter((read) => !read.settled);
     if (reads.length === 0) return undefined;
     const ticket = this.nextTicket++;
-    this.questions.set(ticket, { askedAtMs: nowMs, reads });
+    this.batches.set(ticket, { askedAtMs: nowMs, reads });
     return ticket;
   }
 
   /** @param appliedIndex Lower than any real index while the store is in the middle of an entry. */
   onReady(ticket: number, index: number, appliedIndex: number): void {
-    const question = this.questions.get(ticket);
-    if (question === undefined) return;
-    this.questions.delete(ticket);
+    const batch = this.batches.get(ticket);
+    if (batch === undefined) return;
+    this.batches.delete(ticket);
     const at = this.waiting.findLastIndex((other) => other.index <= index);
-    this.waiting.splice(at + 1, 0, { index, reads: question.reads });
+    this.waiting.splice(at + 1, 0, { index, reads: batch.reads });
     this.onApplied(appliedIndex);
   }
 
   /** Returns the reads of a read-index request that was refused. */
   onRefused(ticket: number): readonly PendingRead[] {
-    const question = this.questions.get(ticket);
-    this.questions.delete(ticket);
-    return question?.reads ?? [];
+    const batch = this.batches.get(ticket);
+    this.batches.delete(ticket);
+    return batch?.reads ?? [];
   }
 
   onApplied(appliedIndex: number): void {
@@ -100,10 +100,10 @@ export class ReadPath {
   /** Takes the reads of the still unanswered read-index requests sent before `beforeMs`. */
   takeUnanswered(beforeMs: number): readonly PendingRead[] {
     const reads: PendingRead[] = [];
-    for (const [ticket, question] of this.questions) {
-      if (question.askedAtMs >= beforeMs) continue;
-      this.questions.delete(ticket);
-      reads.push(...question.reads.filter((read) => !read.settled));
+    for (const [ticket, batch] of this.batches) {
+      if (batch.askedAtMs >= beforeMs) continue;
+      this.batches.delete(ticket);
+      reads.push(...batch.reads.filter((read) => !read.settled));
     }
     return reads;
   }

@@ -103,7 +103,7 @@ export class ScriptPath {
     this.overtaken = false;
     // The effects of the time-sliced script must come first in the log.
     if (this.resumeLong(now)) return;
-    for (const group of this.takeGroups()) this.runTogether(group, now.timeMs - now.clockOffsetMs);
+    for (const group of this.takeGroups()) this.runAsBatch(group, now.timeMs - now.clockOffsetMs);
   }
 
   /** Returns whether the effects of a long script were proposed. */
@@ -207,7 +207,7 @@ export class ScriptPath {
     return groups.reduce((sum, { scripts }) => sum + scripts.length, 0) < MAX_BATCHED;
   }
 
-  private runTogether({ keys, scripts }: Group, wallMs: number): void {
+  private runAsBatch({ keys, scripts }: Group, wallMs: number): void {
     const { engine, beginReads, unlogged } = this.deps;
     engine.begin(beginReads(), wallMs, undefined, this.deps.knowsCollections());
     const answers: KvReply[] = [];
@@ -220,12 +220,12 @@ export class ScriptPath {
       const answer = this.unlessLocked(pending, () =>
         engine.run(pending.request.script, pending.request.requests, this.deps.waitedMs(pending)),
       );
-      if (answer === undefined) return this.runTogether({ keys, scripts: scripts.toSpliced(index, 1) }, wallMs);
+      if (answer === undefined) return this.runAsBatch({ keys, scripts: scripts.toSpliced(index, 1) }, wallMs);
       const reply = scriptReply(answer.encodedReply);
       if (answer.isStopped) {
         if (isWriteFree) unlogged.answer(pending, reply, unlogged.basisOf(engine.seen));
         else this.runAloneLater(pending);
-        return this.runTogether({ keys, scripts: scripts.toSpliced(index, 1) }, wallMs);
+        return this.runAsBatch({ keys, scripts: scripts.toSpliced(index, 1) }, wallMs);
       }
       answers.push(reply);
       mayUseReserve &&= answer.mayUseReserve === true;
@@ -246,7 +246,7 @@ export class ScriptPath {
       const half = scripts.length >> 1;
       this.waiting.unshift(...scripts.slice(half));
       this.deps.runLater();
-      return this.runTogether({ keys, scripts: scripts.slice(0, half) }, wallMs);
+      return this.runAsBatch({ keys, scripts: scripts.slice(0, half) }, wallMs);
     }
     this.propose({ keys, scripts }, mayUseReserve ? { ...request, mayUseReserve } : request, answers);
   }

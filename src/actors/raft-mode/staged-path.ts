@@ -187,7 +187,7 @@ export class StagedPath {
     );
     await this.lockAll(running, declared);
     // An entry lets the writes in flight finish, and expires what was due before the request (I2).
-    const needsEntry = writes.hasQueue || writes.isInProgress || store.isUpkeepDueAt(this.deps.readTimeMs());
+    const needsEntry = writes.hasQueue || writes.isInProgress || store.isMaintenanceDueAt(this.deps.readTimeMs());
     if (needsEntry && (await this.log([])) !== undefined) throw new Conflict();
     await this.until(running, () => !this.deps.isWithinEntry());
     holder.isOvertaken = false;
@@ -286,11 +286,11 @@ export class StagedPath {
         nowMs,
         maxBytes: 0,
         horizonMs,
-        takers: watch?.takersOf(key) ?? 0,
+        consumers: watch?.consumersOf(key) ?? 0,
         reservedMs: watch?.reservedMs(key),
       }) ?? null;
     return {
-      areTogether: () => true,
+      areColocated: () => true,
       skewOf: () => 0,
       isLocal: () => true,
       tryLock: (key) => (locks.tryLock(running.holder, key) ? describe(key) : undefined),

@@ -134,7 +134,7 @@ export class UnloggedScripts {
     const { engine, beginReads, store } = this.deps;
     // Only the log expires keys (I2), so the script's clock stops short of the earliest expiry that is not logged yet.
     const nowMs = this.deps.readTimeMs();
-    const timeMs = Math.max(store.timeMs, store.isUpkeepDueAt(nowMs) ? store.upkeepDueMs - 1 : nowMs);
+    const timeMs = Math.max(store.timeMs, store.isMaintenanceDueAt(nowMs) ? store.maintenanceDueMs - 1 : nowMs);
     const wallMs = timeMs - store.clockOffsetMs;
     const lone = engine.runLone(request, this.readApplied, wallMs);
     if (lone !== undefined && lone.write === undefined) return scriptReply(lone.encodedReply);

@@ -221,7 +221,7 @@ export class WritePath {
   }
 
   /** Builds a proposal that no client waits for. It advances the log time and carries the leader's header fields. */
-  proposeUpkeep(header: BatchHeader, writes: readonly LoggedWrite[] = []): Proposal {
+  proposeMaintenance(header: BatchHeader, writes: readonly LoggedWrite[] = []): Proposal {
     const ticket = this.nextTicket++;
     this.proposed.set(ticket, { writes: [] });
     return { ticket, data: encodeWriteBatch({ ...header, writes }) };

@@ -72,7 +72,7 @@ export class BackgroundRebuild {
       return;
     }
     this.isRunning = true;
-    reads.rebuild(position, [number], 'patient').then(
+    reads.rebuild(position, [number], 'background').then(
       () => {
         this.isRunning = false;
         scheduler.nextIteration(() => this.tick());

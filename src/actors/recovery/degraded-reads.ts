@@ -28,7 +28,7 @@ export interface DegradedReadsDeps {
   /** The number of data positions, which is the number of shards needed to rebuild a segment. */
   readonly k: number;
   readonly replica: Pick<Replica, 'state' | 'shardsOf' | 'parity' | 'epoch' | 'onStoreChanged'>;
-  readonly questions: ShardFetcher;
+  readonly fetcher: ShardFetcher;
   readonly solver: Pick<SegmentSolver, 'solve'>;
   readonly scheduler: Scheduler;
   /** Returns the current budget for cached rebuilt segments, subject to available memory. Defaults to 64 MiB. */
@@ -115,19 +115,19 @@ export class DegradedReads implements SegmentRebuilder {
   async judge(position: number, number: number, isHeld: (position: number) => boolean): Promise<Verdict> {
     const segment = this.missing(position, number);
     if (segment === undefined) return 'here';
-    const { replica, questions } = this.deps;
+    const { replica, fetcher } = this.deps;
     const { epoch } = replica;
     const answered = new Set<NodeId>();
-    const haveAll = (): boolean => questions.isAnsweredBy(answered);
-    const tried = new TriedPlans('patient');
+    const haveAll = (): boolean => fetcher.isAnsweredBy(answered);
+    const tried = new TriedPlans('background');
     return this.withView(segment, async (view) => {
       const solve = this.attempt(position, segment, view, tried);
-      const found = await questions.ask(
+      const found = await fetcher.ask(
         number,
         view,
         async () => (await solve()) ?? (haveAll() && !tried.hasFailed ? 'not determined' : undefined),
-        (from, epochThere) => {
-          if (epochThere === epoch) answered.add(from.nodeId);
+        (from, peerEpoch) => {
+          if (peerEpoch === epoch) answered.add(from.nodeId);
         },
       );
       if (found instanceof Uint8Array) this.giveBack(position, segment, found);
@@ -154,18 +154,18 @@ export class DegradedReads implements SegmentRebuilder {
 
   /** Retries until the segment is rebuilt or no longer needed. */
   private async persist(position: number, number: number, priority: RebuildPriority): Promise<void> {
-    const { questions, scheduler, group } = this.deps;
+    const { fetcher, scheduler, group } = this.deps;
     const startedAtMs = scheduler.nowMs();
     for (;;) {
       const segment = this.missing(position, number);
       if (segment === undefined) return;
-      if (questions.isStopped) throw new DcacheError('SHUTTING_DOWN', 'this node is stopping; try another node');
+      if (fetcher.isStopped) throw new DcacheError('SHUTTING_DOWN', 'this node is stopping; try another node');
       if ((await this.ask(position, segment, priority)) === 'done') return;
       const hopeless = this.deps.hopeless?.();
       if (hopeless !== undefined) throw hopeless;
       if (scheduler.nowMs() - startedAtMs >= GIVE_UP_MS) {
         this.deps.onGivenUp?.(position, segment);
-        const message = `the ${questions.members + 1} in-sync nodes of group ${group} have too few shards of stripe ${number}`;
+        const message = `the ${fetcher.members + 1} in-sync nodes of group ${group} have too few shards of stripe ${number}`;
         const remedy = 'if this persists, `dcache cluster recover --explain` shows what to do';
         throw new DcacheError('ECC_UNDECODABLE', `${message}, or it is corrupt; try again in a moment, and ${remedy}`);
       }
@@ -183,12 +183,12 @@ export class DegradedReads implements SegmentRebuilder {
 
   /** Runs one round, collecting shards from all members until the segment can be decoded. */
   private async ask(position: number, segment: Segment, priority: RebuildPriority): Promise<Outcome> {
-    const { questions, k } = this.deps;
+    const { fetcher, k } = this.deps;
     return this.withView(segment, async (view) => {
       const { data, parities } = view.offers;
       const enough = Math.max(1, k - data.length - parities.length);
       const attempt = this.attempt(position, segment, view, new TriedPlans(priority));
-      const bytes = await questions.ask(segment.number, view, attempt, () => undefined, enough);
+      const bytes = await fetcher.ask(segment.number, view, attempt, () => undefined, enough);
       if (bytes === undefined) return 'undetermined';
       this.giveBack(position, segment, bytes);
       return 'done';

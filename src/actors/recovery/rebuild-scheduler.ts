@@ -11,10 +11,10 @@ import type { NodeMemory } from '../../core/replication/memory/node-memory.js';
  * limit matches the number of distinct segments that a batch may have, because in sequence each would wait for the hops
  * of all earlier ones.
  */
-const MAX_IN_FLIGHT = { urgent: 16, patient: 4 } as const satisfies Record<RebuildPriority, number>;
+const MAX_IN_FLIGHT = { urgent: 16, background: 4 } as const satisfies Record<RebuildPriority, number>;
 
 /** A rebuild is urgent if a request or memory reclamation is waiting for it. */
-export type RebuildPriority = 'urgent' | 'patient';
+export type RebuildPriority = 'urgent' | 'background';
 
 export interface RebuildPermit {
   /** Settles when the work does. */
@@ -33,7 +33,7 @@ export class RebuildScheduler {
   private readonly nodes: number;
   /** The waiting rebuilds in arrival order. */
   private waiting: Waiting[] = [];
-  private readonly running = { urgent: 0, patient: 0 };
+  private readonly running = { urgent: 0, background: 0 };
 
   /** @param nodes The number of nodes in a group, each of which may contribute a shard to a rebuild. */
   constructor(memory: Pick<NodeMemory, 'unitBytes' | 'hasSpace'>, nodes: number) {
@@ -70,7 +70,7 @@ export class RebuildScheduler {
 
   private beginNext(): void {
     for (;;) {
-      const next = this.nextOf('urgent') ?? this.nextOf('patient');
+      const next = this.nextOf('urgent') ?? this.nextOf('background');
       if (next === undefined) return;
       const { priority } = next;
       this.waiting = this.waiting.filter((other) => other !== next);
@@ -81,7 +81,7 @@ export class RebuildScheduler {
 
   /** Returns the first waiting rebuild that may start now. */
   private nextOf(priority: RebuildPriority): Waiting | undefined {
-    const inProgress = this.running.urgent + this.running.patient;
+    const inProgress = this.running.urgent + this.running.background;
     const bytesOfOne = this.memory.unitBytes * (this.nodes + 2);
     // Rebuilds that began in this iteration have not allocated their buffers yet.
     const hasSpace =

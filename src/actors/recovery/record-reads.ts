@@ -309,7 +309,7 @@ export class RecordReads {
     if (!segments.mayKeep(sizeBytes)) return;
     this.isPromoting = true;
     segments
-      .rebuild(position, [number], 'patient')
+      .rebuild(position, [number], 'background')
       .catch((error: unknown) => logger.warn({ position, number, ...errorFields(error) }, 'a rebuild failed'))
       .finally(() => (this.isPromoting = false));
   }

@@ -33,7 +33,7 @@ const MAX_STRETCH = 8;
 /** The number of requests whose start time is remembered beyond their round. */
 const TIMED_REQUESTS = 64;
 
-interface Question {
+interface ShardFetch {
   readonly view: ShardSet;
   /** Called with the member that replied and its epoch. */
   readonly onAnswer: (from: GroupMember, epoch: number) => void;
@@ -45,7 +45,7 @@ export class ShardFetcher {
   private readonly deps: ShardFetcherDeps;
   private others: readonly GroupMember[] = [];
   private learners: readonly GroupMember[] = [];
-  private readonly questions = new Map<number, Question>();
+  private readonly fetches = new Map<number, ShardFetch>();
   private nextRequestId = 1;
   private readonly startTimesMs = new Map<number, number>();
   /** A moving average of the time until the first reply to a request. */
@@ -80,17 +80,17 @@ export class ShardFetcher {
     const startedAtMs = this.startTimesMs.get(reply.requestId);
     this.startTimesMs.delete(reply.requestId);
     if (startedAtMs !== undefined) this.latencyMs += (this.deps.scheduler.nowMs() - startedAtMs - this.latencyMs) / 4;
-    const question = this.questions.get(reply.requestId);
+    const fetch = this.fetches.get(reply.requestId);
     const isMember = this.others.some((member) => sameMember(member, from));
-    if (question === undefined || (!isMember && !this.learners.some((member) => sameMember(member, from)))) return;
-    question.view.add(reply, from.nodeId, isMember);
-    question.onAnswer(from, reply.epoch);
-    question.wake();
+    if (fetch === undefined || (!isMember && !this.learners.some((member) => sameMember(member, from)))) return;
+    fetch.view.add(reply, from.nodeId, isMember);
+    fetch.onAnswer(from, reply.epoch);
+    fetch.wake();
   }
 
   stop(): void {
     this.stopped = true;
-    for (const { wake } of this.questions.values()) wake();
+    for (const { wake } of this.fetches.values()) wake();
   }
 
   /**
@@ -118,7 +118,7 @@ export class ShardFetcher {
     let askedCount = 0;
     let nextWaveMs = startedAtMs;
     let answers = 0;
-    const question: Question = {
+    const fetch: ShardFetch = {
       view,
       onAnswer: (from, epoch) => {
         answers++;
@@ -132,7 +132,7 @@ export class ShardFetcher {
       askedCount += wave.length;
       nextWaveMs = nowMs + stretch * REST_MS;
     };
-    this.questions.set(requestId, question);
+    this.fetches.set(requestId, fetch);
     // Memory for every shard and the result is reserved with the request, since replies can arrive at any time.
     const bufferBytes = (this.others.length + this.learners.length + 2) * view.shardBytes;
     memory.addBuffer(bufferBytes);
@@ -148,18 +148,18 @@ export class ShardFetcher {
         if (leftMs <= 0 || this.stopped) return undefined;
         if (answers >= askedCount || nowMs >= nextWaveMs) askNext(nowMs);
         const waitMs = waves.length > 0 ? Math.min(leftMs, nextWaveMs - nowMs) : leftMs;
-        if (!view.takeUpdate()) await this.wokenWithin(question, waitMs);
+        if (!view.takeUpdate()) await this.wokenWithin(fetch, waitMs);
       }
     } finally {
-      this.questions.delete(requestId);
+      this.fetches.delete(requestId);
       memory.addBuffer(-bufferBytes);
     }
   }
 
-  private wokenWithin(question: Question, timeoutMs: number): Promise<void> {
+  private wokenWithin(fetch: ShardFetch, timeoutMs: number): Promise<void> {
     return new Promise((resolve) => {
       const cancel = this.deps.scheduler.after(timeoutMs, resolve);
-      question.wake = () => {
+      fetch.wake = () => {
         cancel();
         resolve();
       };

@@ -32,7 +32,7 @@ export interface StripeCheckDeps {
   readonly replica: Pick<Replica, 'state' | 'shardsOf' | 'parity' | 'isInSync' | 'primary' | 'resetShard'>;
   /** The codec of the group's erasure code. */
   readonly codec: { fold(position: number, segment: Uint8Array, parityIndex: number, shard: Uint8Array): void };
-  readonly questions: Pick<ShardFetcher, 'ask'>;
+  readonly fetcher: Pick<ShardFetcher, 'ask'>;
   readonly solver: Pick<SegmentSolver, 'solve'>;
   readonly rebuilder: SegmentRebuilder;
   readonly buffers: ShardBuffers;
@@ -144,7 +144,7 @@ export class StripeCheck {
       if (replica.parity?.has(position, number, checksum) === true) return 'mended';
     }
     try {
-      await rebuilder.rebuild(position, [number], 'patient');
+      await rebuilder.rebuild(position, [number], 'background');
     } catch (error) {
       logger.error(
         { group, position, stripe: number, ...errorFields(asDcacheError(error)) },
@@ -199,7 +199,7 @@ export class StripeCheck {
     wanted: readonly Contribution[],
     use: (gathered: Gathered) => Result,
   ): Promise<Result> {
-    const { replica, questions, solver, turns, self, k, buffers } = this.deps;
+    const { replica, fetcher, solver, turns, self, k, buffers } = this.deps;
     const segments = new Map<number, Uint8Array>();
     const tried = new Map<number, TriedPlans>();
     const lengths = new Map<number, number>();
@@ -216,7 +216,7 @@ export class StripeCheck {
       for (const { position, checksum } of wanted) {
         const length = lengths.get(position);
         if (segments.has(position) || length === undefined) continue;
-        const plans = tried.get(position) ?? new TriedPlans('patient');
+        const plans = tried.get(position) ?? new TriedPlans('background');
         tried.set(position, plans);
         const before = plans.wrong.size;
         const bytes = await solver.solve(view, { position, number: stripe, checksum, length }, plans);
@@ -226,7 +226,7 @@ export class StripeCheck {
       return segments.size === wanted.length ? true : undefined;
     };
     try {
-      await turns.run(async () => void (await questions.ask(stripe, view, attempt)), 'patient').done;
+      await turns.run(async () => void (await fetcher.ask(stripe, view, attempt)), 'background').done;
       return use({ segments, hadWrongResults: wrong > 0 });
     } finally {
       view.release();

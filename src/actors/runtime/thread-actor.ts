@@ -81,7 +81,7 @@ export class ThreadActor<A, Event = never> {
   /** The calls that have been sent and not yet answered. */
   private readonly pending = new Set<Call>();
   /** The one-way messages not yet known to be handled, oldest first. */
-  private readonly queued: { readonly weight: number; readonly onTaken: (() => void) | undefined }[] = [];
+  private readonly queued: { readonly weight: number; readonly onHandled: (() => void) | undefined }[] = [];
   private state: 'starting' | 'running' | 'stopping' | 'stopped' | 'failed' = 'starting';
   /** These callbacks settle the promise of `start`, and later that of `stop`. */
   private onReady: () => void = () => undefined;
@@ -142,13 +142,13 @@ export class ThreadActor<A, Event = never> {
   tell<Method extends keyof A & string>(
     method: Method,
     argument: A[Method] extends (argument: infer Argument) => void ? Argument : never,
-    onTaken?: () => void,
+    onHandled?: () => void,
   ): void {
     if (this.state !== 'running') return;
     try {
       const args = [argument];
       const weight = this.mailbox.admit(this.deps.weigh?.(method, args) ?? 0);
-      const isAwaited = this.queued.push({ weight, onTaken }) >= DEFERRABLE_MESSAGES || weight > DEFERRABLE_BYTES;
+      const isAwaited = this.queued.push({ weight, onHandled }) >= DEFERRABLE_MESSAGES || weight > DEFERRABLE_BYTES;
       this.port.postMessage([method, argument, isAwaited] satisfies MailboxMessage, handedOver(args));
     } catch (error) {
       this.onEnded(error);
@@ -220,9 +220,9 @@ export class ThreadActor<A, Event = never> {
         if (this.state === 'starting') this.state = 'running';
         return this.onReady();
       case 'events':
-        for (const { weight, onTaken } of this.queued.splice(0, message.taken)) {
+        for (const { weight, onHandled } of this.queued.splice(0, message.taken)) {
           this.mailbox.release(weight);
-          onTaken?.();
+          onHandled?.();
         }
         if (message.events.length === 0) return;
         return this.deps.onEvents?.(message.events as readonly Event[]); // The actor emits only events of this type.

@@ -18,7 +18,7 @@ export interface ReadReceiver {
   onTooLarge(read: GetRequest): void;
 }
 
-export interface KeySource extends Pick<RemoteKeys, 'areTogether' | 'skewOf'> {
+export interface KeySource extends Pick<RemoteKeys, 'areColocated' | 'skewOf'> {
   /** Returns whether the key's value can usually be read in place. */
   isLocal(key: Uint8Array): boolean;
   /** Locks a local key, and returns it as `onLocked` would get it. Returns undefined if that needs `fetch`. */

@@ -89,10 +89,10 @@ async function runOnce(
   const remote: RemoteKeys = {
     random: () => prng.uint32() / 2 ** 32,
     isGuessing,
-    areTogether: (a, b) => source.areTogether(a, b),
+    areColocated: (a, b) => source.areColocated(a, b),
     skewOf: (key) => source.skewOf(key),
     // Clients may be blocked on a missing key. Asking its wait queue afterwards costs less than another run.
-    takersOf: (key) => keys.find(toLatin1(key))?.snapshot.takers ?? 1,
+    consumersOf: (key) => keys.find(toLatin1(key))?.snapshot.consumers ?? 1,
     reservedMs: (key) => keys.find(toLatin1(key))?.snapshot.reservedMs,
     prefetch: (key) => waits.left > 0 && !isGuessing() && keys.prefetch(key),
     onUsage: (bytes) => (keys.runBytes = bytes),

@@ -76,7 +76,7 @@ export class SpawnedCluster {
     try {
       await network?.open(addresses, () => cluster.pids);
       for (const { nodeId } of addresses) cluster.startNode(nodeId);
-      await cluster.untilWhole(START_TIMEOUT_MS, signal);
+      await cluster.untilFullyRedundant(START_TIMEOUT_MS, signal);
     } catch (error) {
       await cluster.stop();
       throw error;
@@ -174,7 +174,7 @@ export class SpawnedCluster {
    * Waits until every node is serving and the cluster is fully redundant. Rejects with NO_LEADER on timeout, or with
    * CONFIG_INVALID if a node exits in the meantime.
    */
-  async untilWhole(timeoutMs: number, signal?: AbortSignal): Promise<ClusterReport> {
+  async untilFullyRedundant(timeoutMs: number, signal?: AbortSignal): Promise<ClusterReport> {
     const deadlineMs = performance.now() + timeoutMs;
     let before: ClusterReport | undefined;
     for (;;) {

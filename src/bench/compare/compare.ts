@@ -46,7 +46,7 @@ const SETTLE_MS = 2_000;
 
 /** Returns the given systems whose executables are not installed on this machine. */
 export function notInstalled(systems: readonly SystemName[]): SystemName[] {
-  const isThere: Readonly<Record<SystemName, () => boolean>> = {
+  const isInstalled: Readonly<Record<SystemName, () => boolean>> = {
     ecc: () => true,
     raft: () => true,
     redis: () => redisVersion() !== undefined,
@@ -55,7 +55,7 @@ export function notInstalled(systems: readonly SystemName[]): SystemName[] {
     memcached: () => memcachedVersion() !== undefined,
     etcd: () => etcdVersion() !== undefined,
   };
-  return systems.filter((name) => !isThere[name]());
+  return systems.filter((name) => !isInstalled[name]());
 }
 
 /**

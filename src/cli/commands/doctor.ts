@@ -10,7 +10,7 @@ import type { Dialer } from '../../net/security/dialer.js';
 import { resolveDataDir } from '../../node/config/data-dir.js';
 import { readMachineLimits } from '../../platform/system/machine-limits.js';
 import { BaseCommand, connectionFlags, parseDuration, splitEndpoints } from '../base-command.js';
-import { checkOwnCertificate, shownBy } from '../doctor/certificate-checks.js';
+import { checkOwnCertificate, fetchCertificate } from '../doctor/certificate-checks.js';
 import { checkCluster, type ClusterProbe } from '../doctor/cluster-checks.js';
 import { presentFindings } from '../doctor/finding.js';
 import { checkAddons, checkDataFolder, checkLimits, checkNode, checkPorts } from '../doctor/machine-checks.js';
@@ -78,7 +78,8 @@ function networkProbe(timeoutMs: number, credentials: ClientCredentials): Cluste
   return {
     nodeReport: (address) => fetchNodeReport(address, timeoutMs, dialer),
     clusterReport: (address) => fetchClusterReport(address, timeoutMs, dialer),
-    certificate: async (address) => (files === undefined ? undefined : shownBy(address, pemOf(files), timeoutMs)),
+    certificate: async (address) =>
+      files === undefined ? undefined : fetchCertificate(address, pemOf(files), timeoutMs),
     wallClock: (httpAddress) => wallClockAt(httpAddress, dialer, timeoutMs),
   };
 }

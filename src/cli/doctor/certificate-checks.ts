@@ -11,18 +11,18 @@ const DAY_MS = 86_400_000;
 const SOON_DAYS = 30;
 const RENEW = 'dcache tls init --renew, or renew them with their issuer; nodes load new files without a restart';
 
-export interface ShownCertificate {
+export interface PresentedCertificate {
   readonly certificate: PeerCertificate;
   /** The reason why the certificate is not trusted, or undefined if it is trusted. */
   readonly problem: string | undefined;
 }
 
 /** Returns the certificate that the node at `address` presents, or undefined if it does not use TLS. */
-export function shownBy(
+export function fetchCertificate(
   address: string,
   own: ConnectionOptions,
   timeoutMs: number,
-): Promise<ShownCertificate | undefined> {
+): Promise<PresentedCertificate | undefined> {
   const { host = '', port = 0 } = parseAddress(address) ?? {};
   return new Promise((resolve) => {
     const named = isIP(host) > 0 ? {} : { servername: host };
@@ -39,12 +39,12 @@ export function shownBy(
 }
 
 export function checkCertificate(
-  whose: string,
+  owner: string,
   host: string,
-  { certificate, problem: reason }: ShownCertificate,
+  { certificate, problem: reason }: PresentedCertificate,
   nowMs: number,
 ): Finding {
-  const check = `certificate of ${whose}`;
+  const check = `certificate of ${owner}`;
   const daysLeft = Math.floor((Date.parse(certificate.valid_to) - nowMs) / DAY_MS);
   if (daysLeft < 0) return problem(check, `it expired on ${certificate.valid_to}`, RENEW);
   if (Date.parse(certificate.valid_from) > nowMs) {
@@ -61,7 +61,9 @@ export function checkCertificate(
   }
   if (reason !== undefined)
     return problem(check, `it is not trusted: ${reason}`, '--tls-ca FILE, the CA that signed it');
-  return daysLeft < SOON_DAYS ? warning(check, lasts(daysLeft), RENEW) : ok(check, lasts(daysLeft));
+  return daysLeft < SOON_DAYS
+    ? warning(check, describeValidity(daysLeft), RENEW)
+    : ok(check, describeValidity(daysLeft));
 }
 
 /** Checks the caller's own client certificate. */
@@ -72,10 +74,10 @@ export function checkOwnCertificate(pem: string | Uint8Array, nowMs: number): Fi
   if (daysLeft < 0) return problem(check, `it expired on ${validTo}`, RENEW);
   const flaw = flawOf(Buffer.from(pem), nowMs);
   if (flaw !== undefined) return problem(check, `it ${flaw}`, RENEW);
-  const detail = `${subject.replaceAll('\n', ', ')}: ${lasts(daysLeft)}`;
+  const detail = `${subject.replaceAll('\n', ', ')}: ${describeValidity(daysLeft)}`;
   return daysLeft < SOON_DAYS ? warning(check, detail, RENEW) : ok(check, detail);
 }
 
-function lasts(days: number): string {
+function describeValidity(days: number): string {
   return `valid for ${days} ${days === 1 ? 'day' : 'days'}`;
 }

@@ -6,7 +6,7 @@ import type { ClusterReport, NodeReport } from '../../service/reports/cluster-re
 import { electorsUp } from '../../service/reports/status/machines.js';
 import { MORE_DISK, diskProblems, summary } from '../../service/reports/status/sentences.js';
 import { startCommand } from '../hints/start-command.js';
-import { checkCertificate, type ShownCertificate } from './certificate-checks.js';
+import { checkCertificate, type PresentedCertificate } from './certificate-checks.js';
 import { ok, problem, warning, type Finding } from './finding.js';
 import { checkSettings } from './setting-checks.js';
 
@@ -22,7 +22,7 @@ export interface ClusterProbe {
   nodeReport(address: string): Promise<NodeReport>;
   clusterReport(address: string): Promise<ClusterReport>;
   /** Returns the certificate that the node presents, or undefined if it does not use TLS. */
-  certificate(address: string): Promise<ShownCertificate | undefined>;
+  certificate(address: string): Promise<PresentedCertificate | undefined>;
   /** Returns a node's wall clock in ms since the Unix epoch, with a resolution of one second. */
   wallClock(httpAddress: string): Promise<number>;
 }

@@ -20,9 +20,9 @@ export function programName(script = ownFile(), path = process.env.PATH ?? ''): 
   const own = realpathSync(script);
   // npx prepends package directories that are not on the shell's PATH.
   const folders = path.split(delimiter).filter((folder) => folder !== '' && !/node_modules[/\\]\.bin$/.test(folder));
-  const isThere = folders.some((folder) => {
+  const isInstalled = folders.some((folder) => {
     const file = join(folder, NAME);
     return existsSync(file) && realpathSync(file) === own;
   });
-  return isThere ? NAME : quoted(own);
+  return isInstalled ? NAME : quoted(own);
 }

@@ -64,9 +64,9 @@ export async function runNode(options: NodeOptions, print: (line: string) => voi
       const why = await Promise.race([stopSignal.received, asked, failed]);
       const withAll = why === 'stopped';
       supervisor?.onStopping(why === undefined ? 'signal' : withAll ? 'cluster-stop' : 'restart');
-      const patience =
+      const afterHandOver =
         node.config.ecc === undefined ? '' : ' after handing over its data; a second signal stops it immediately';
-      print(`${nodeId} is stopping${withAll ? ' with the whole cluster' : patience}`);
+      print(`${nodeId} is stopping${withAll ? ' with the whole cluster' : afterHandOver}`);
       await node.stop(withAll, why === 'to-restart');
       print(`${nodeId} has stopped`);
       return why ?? 'stopped';

@@ -57,7 +57,7 @@ export class RecoveryWatch {
     this.setGoals(report);
     const state = recoveryState(report, this.goals);
     const unknown = this.asked.find((nodeId) => !state.some((node) => node.nodeId === nodeId));
-    if (unknown !== undefined) throw notThere(unknown, state);
+    if (unknown !== undefined) throw unknownNodeError(unknown, state);
     this.state = state.filter(({ nodeId }) => this.asked.length === 0 || this.asked.includes(nodeId));
     return [...this.state.flatMap((node) => this.onNode(node, report, nowMs)), ...this.onLoss(report, nowMs)];
   }
@@ -66,7 +66,7 @@ export class RecoveryWatch {
   get verdict(): Verdict {
     if (this.report === undefined) return 'not-whole';
     if (lostGroups(this.report).length > 0) return 'loss';
-    if (!this.state.every(({ stage }) => stage === 'back') || !this.isWholeTogether(this.report)) return 'not-whole';
+    if (!this.state.every(({ stage }) => stage === 'back') || !this.hasLeaderAndGroups(this.report)) return 'not-whole';
     return reportsLoss(this.report) ? 'loss' : 'whole';
   }
 
@@ -101,7 +101,7 @@ export class RecoveryWatch {
     return explain(this.report, recoveryState(this.report, this.goals), startCommand);
   }
 
-  private isWholeTogether({ nodes, map }: ClusterReport): boolean {
+  private hasLeaderAndGroups({ nodes, map }: ClusterReport): boolean {
     return nodes.some(({ role }) => role === 'leader') && (map === undefined || map.groups.length > 0);
   }
 
@@ -166,7 +166,7 @@ export class RecoveryWatch {
   }
 }
 
-function notThere(nodeId: string, state: readonly RecoveringNode[]): DcacheError {
+function unknownNodeError(nodeId: string, state: readonly RecoveringNode[]): DcacheError {
   const names = state.map((node) => node.nodeId).join(', ');
   return new DcacheError(
     'INVALID_ARGUMENT',

@@ -61,16 +61,16 @@ export function rejoinProgress(
   node: ReportedNode,
   index: number,
 ): { readonly done: number; readonly total: number } {
-  const isThere = node.up && node.notServing === '';
+  const isUp = node.up && node.notServing === '';
   if (map === undefined) {
-    return { done: (isThere ? 1 : 0) + (isThere && hasVote(node) && node.applied >= index ? 1 : 0), total: 2 };
+    return { done: (isUp ? 1 : 0) + (isUp && hasVote(node) && node.applied >= index ? 1 : 0), total: 2 };
   }
   if (map.groups.length === 0) return { done: 0, total: 1 };
   const positions = map.groups.flatMap(({ positions }) => positions.filter(({ holder }) => holder === node.nodeId));
   const own = positions.filter(
     ({ state, incarnation }) => state === 'in-sync' && incarnation === node.ecc?.incarnation,
   );
-  return { done: (isThere ? 1 : 0) + own.length, total: 1 + positions.length };
+  return { done: (isUp ? 1 : 0) + own.length, total: 1 + positions.length };
 }
 
 /** Returns whether the node is a voter or the number of voters is at its maximum, in raft mode. */

@@ -66,7 +66,7 @@ export class RaftCore {
   /** The tick at which this node last became a candidate, and the term of that election. */
   private campaignedAt = 0;
   private campaignedIn = 0;
-  private readonly patience: AdaptiveTimeout;
+  private readonly adaptiveTimeout: AdaptiveTimeout;
 
   /** The messages that may be sent immediately. */
   messages: PeerMessage[] = [];
@@ -83,7 +83,7 @@ export class RaftCore {
     this.log = new RaftLog(config.storage, config.maxCommittedBytesPerReady);
     this.tracker = new Tracker(config);
     const { electionTicks, maxTimeoutFactor } = config;
-    this.patience = new AdaptiveTimeout(electionTicks, maxTimeoutFactor, REMEMBERED_TIMEOUTS * electionTicks);
+    this.adaptiveTimeout = new AdaptiveTimeout(electionTicks, maxTimeoutFactor, REMEMBERED_TIMEOUTS * electionTicks);
   }
 
   onTick(): void {
@@ -93,7 +93,7 @@ export class RaftCore {
 
   /** Records a message from the leader of `term`. */
   onLeaderHeard(term: number): void {
-    if (this.leaderHeardIn === term) this.patience.onHeardAfter(this.ticks - this.leaderHeardAt, this.ticks);
+    if (this.leaderHeardIn === term) this.adaptiveTimeout.onHeardAfter(this.ticks - this.leaderHeardAt, this.ticks);
     this.leaderHeardIn = term;
     this.leaderHeardAt = this.ticks;
   }
@@ -111,12 +111,12 @@ export class RaftCore {
    */
   onVoteGranted(): void {
     if (this.campaignedIn !== this.term || this.leader !== 0) return;
-    this.patience.onHeardAfter(this.ticks - this.campaignedAt, this.ticks);
+    this.adaptiveTimeout.onHeardAfter(this.ticks - this.campaignedAt, this.ticks);
   }
 
   /** The factor, at least 1, by which this node currently stretches its timeouts. */
   get timeoutFactorNow(): number {
-    return this.patience.limit(this.ticks) / this.config.electionTicks;
+    return this.adaptiveTimeout.limit(this.ticks) / this.config.electionTicks;
   }
 
   get softState(): SoftState {

@@ -199,7 +199,7 @@ export class RawNode {
   }
 
   /** The factor by which this node currently stretches its timeouts; see `maxTimeoutFactor`. */
-  get patience(): number {
+  get timeoutFactor(): number {
     return this.core.timeoutFactorNow;
   }
 

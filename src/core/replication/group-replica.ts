@@ -185,7 +185,7 @@ export class GroupReplica {
         if (holding.role === 'primary') holding.primary.onTransferKept(from, message, nowMs);
         return;
       case 'transfer-taken':
-        if (holding.role === 'primary') holding.primary.onTransferTaken(from, message, nowMs);
+        if (holding.role === 'primary') holding.primary.onTransferAck(from, message, nowMs);
         return;
       case 'append':
         if (holding.role === 'receiver') holding.receiver.onAppend(from, message);
@@ -222,7 +222,7 @@ export class GroupReplica {
     this.roles.sums.end();
   }
 
-  // ------------------------------------------------------------------ shards that are wrong
+  // ------------------------------------------------------------------ corrupt shards
 
   /**
    * Recreates a stripe's corrupt parity shard from the local segments. `parity.owed()` lists those that it still lacks.
@@ -233,7 +233,7 @@ export class GroupReplica {
     this.roles.sums.end();
   }
 
-  // ------------------------------------------------------------------ what others are told
+  // ------------------------------------------------------------------ status
 
   /** This group's part of a DataReport. */
   report(

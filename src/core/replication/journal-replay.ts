@@ -63,9 +63,9 @@ export class JournalReplay {
 
   /** Replays one file. Files must be passed in ascending order, and `bytes` are handed over. */
   *take(file: number, bytes: Uint8Array): Generator<void, void> {
-    const { payloads, wholeBytes, isDamaged } = framesIn(file, bytes);
+    const { payloads, intactBytes, isDamaged } = framesIn(file, bytes);
     if (this.files.size > 0 && !this.files.has(file - 1)) this.onDamaged(file - 1);
-    this.files.set(file, wholeBytes);
+    this.files.set(file, intactBytes);
     let count = 0;
     for (const payload of payloads) {
       for (const record of recordsIn(payload)) {

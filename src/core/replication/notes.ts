@@ -15,10 +15,10 @@ export interface Note {
 export type NoteChange = readonly [name: string, note: Note | undefined];
 
 /** Marks the names of the notes of staged batches, which may be many and large. */
-export const BATCH_NOTE_SIGN = '/';
+export const BATCH_NOTE_TAG = '/';
 
 export function isBatchNote(name: string): boolean {
-  return name.includes(BATCH_NOTE_SIGN);
+  return name.includes(BATCH_NOTE_TAG);
 }
 
 /** An upper bound on the encoding of a change, beyond its name and bytes. */
@@ -68,7 +68,7 @@ export class Notes {
     this.count(name, note, 1);
     if (note === undefined) return void this.all.delete(name);
     // A piece never changes, unlike the head of its batch.
-    const shared = isBatchNote(name) && !name.endsWith(BATCH_NOTE_SIGN) ? this.newest?.all.get(name) : undefined;
+    const shared = isBatchNote(name) && !name.endsWith(BATCH_NOTE_TAG) ? this.newest?.all.get(name) : undefined;
     this.all.set(name, shared ?? { bytes: copyBytes(note.bytes), reservedBytes: note.reservedBytes });
   }
 

@@ -397,8 +397,8 @@ export class Primary {
     this.learners.onKept(from, kept, nowMs);
   }
 
-  onTransferTaken(from: GroupMember, taken: TransferTaken, nowMs: number): void {
-    this.learners.onTaken(from, taken, nowMs);
+  onTransferAck(from: GroupMember, taken: TransferTaken, nowMs: number): void {
+    this.learners.onAcknowledged(from, taken, nowMs);
     this.maybeCommit();
   }
 
@@ -421,7 +421,7 @@ export class Primary {
     state.log.dropThrough(Math.min(this.commitIndex, learners.neededFrom(memory.learnerLogBytes) - 1));
   }
 
-  // ------------------------------------------------------------------ what the leader of the map is told
+  // ------------------------------------------------------------------ reports to the Raft leader
 
   declarations(): readonly Declaration[] {
     const { name } = this.deps;

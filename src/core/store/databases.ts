@@ -15,7 +15,7 @@ export const DATABASES = 16;
 /** The database number that stands for all databases. */
 export const ALL_DATABASES = DATABASES;
 /** The first database whose keys are all in the same hash slot, even in ecc mode. */
-export const FIRST_TOGETHER = 8;
+export const FIRST_SINGLE_SLOT = 8;
 /** The first byte of every mark, which serves as a quick test for a marked key. */
 export const MARK_BYTE = 0xff;
 

@@ -120,8 +120,8 @@ export function neededForFields(partition: PartitionStore, key: Uint8Array): Rea
   return neededForAnswer(partition, key, { type: 'all' });
 }
 
-function neededForAnswer(partition: PartitionStore, key: Uint8Array, question: FieldQuery): ReadonlySet<Location> {
-  if (question.type !== 'any') return neededForHash(partition, key, question);
+function neededForAnswer(partition: PartitionStore, key: Uint8Array, query: FieldQuery): ReadonlySet<Location> {
+  if (query.type !== 'any') return neededForHash(partition, key, query);
   const ofString = neededFor(partition, key, true);
   return ofString.size > 0 ? ofString : neededForFields(partition, key);
 }
@@ -163,7 +163,7 @@ function addForResizing(
 }
 
 /** Returns the records needed to find the hash at `key` and to answer the query. */
-function neededForHash(partition: PartitionStore, key: Uint8Array, question: FieldQuery): ReadonlySet<Location> {
+function neededForHash(partition: PartitionStore, key: Uint8Array, query: FieldQuery): ReadonlySet<Location> {
   const first = neededFor(partition, key, false);
   if (first.size > 0 || (!partition.checksBytes && partition.table.droppedCount === 0)) return first;
   const tag = partition.keyTag(key);
@@ -173,8 +173,8 @@ function neededForHash(partition: PartitionStore, key: Uint8Array, question: Fie
   // The signpost is replaced by the next rename, and deleted when the collection becomes small again.
   if (hash.head?.home !== undefined && hash.records !== undefined)
     addUnreadable(partition, hash.records.tagOf(SIGNPOST), needed);
-  for (const bucket of bucketsFor(hash, question)) {
-    for (const bucketTag of hash.unreadableTags(bucket, namesIn(question))) addUnreadable(partition, bucketTag, needed);
+  for (const bucket of bucketsFor(hash, query)) {
+    for (const bucketTag of hash.unreadableTags(bucket, namesIn(query))) addUnreadable(partition, bucketTag, needed);
   }
   return needed;
 }

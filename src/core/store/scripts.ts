@@ -7,7 +7,7 @@ import type { Paced } from '../../base/paced.js';
 import type { RequestOfType } from './keyspace.js';
 import type { ReadKey, RemoteKeys } from './overlay/overlay-key.js';
 import type { KeyEvent, KeyRequest, KvRequest, Script, SeenKey } from './requests.js';
-import { STAGED_SIGN } from './staged/staged-program.js';
+import { STAGED_TAG } from './staged/staged-program.js';
 
 export type ScriptedTransaction = Extract<KvRequest, { readonly type: 'transaction' }> & { readonly script: Script };
 
@@ -19,25 +19,25 @@ export function isScripted(request: KvRequest): request is ScriptedTransaction {
 }
 
 /** The prefix of the program of a time-sliced script, from cluster version 5 on. */
-const LONG_SIGN = 129;
+const LONG_TAG = 129;
 
 export function asLongProgram(program: Uint8Array): Uint8Array {
-  return concatBytes([Uint8Array.of(LONG_SIGN), program]);
+  return concatBytes([Uint8Array.of(LONG_TAG), program]);
 }
 
 export function isLongScript(request: KvRequest): boolean {
-  return isScripted(request) && request.script.bytes === undefined && request.script.program[0] === LONG_SIGN;
+  return isScripted(request) && request.script.bytes === undefined && request.script.program[0] === LONG_TAG;
 }
 
 export function isStaged(request: KvRequest): boolean {
-  return isScripted(request) && request.script.bytes === undefined && request.script.program[0] === STAGED_SIGN;
+  return isScripted(request) && request.script.bytes === undefined && request.script.program[0] === STAGED_TAG;
 }
 
 /** The prefix of a message of a cross-partition transaction (actors/ecc/transactions/), from cluster version 9 on. */
-export const MESSAGE_SIGN = 131;
+export const MESSAGE_TAG = 131;
 
 export function isMessage(request: KvRequest): boolean {
-  return isScripted(request) && request.script.bytes === undefined && request.script.program[0] === MESSAGE_SIGN;
+  return isScripted(request) && request.script.bytes === undefined && request.script.program[0] === MESSAGE_TAG;
 }
 
 /** Returns the error of a node that was assembled without a script engine. */

@@ -54,7 +54,7 @@ export interface SegmentKvStoreOptions {
  * The budget of each `advanceTime` call for expiry, cleaning and reaching a lowered memory limit. It amounts to a pause
  * of about a millisecond.
  */
-const UPKEEP_BYTES = 256 * 1024;
+const MAINTENANCE_BYTES = 256 * 1024;
 /** The number of keys that a flush of one database removes per step, which amounts to a pause of a few milliseconds. */
 const FLUSH_KEYS = 1024;
 const UNFOUNDED: HashSeed = { low: 0, high: 0 };
@@ -115,11 +115,11 @@ export class SegmentKvStore implements KvStore {
     return this.segments;
   }
 
-  get upkeepDueMs(): number {
+  get maintenanceDueMs(): number {
     return this.segments.hasToEvict ? this.timeMs : this.segments.expirer.dueMs;
   }
 
-  isUpkeepDueAt(timeMs: number): boolean {
+  isMaintenanceDueAt(timeMs: number): boolean {
     return (
       this.segments.hasToEvict ||
       this.segments.expirer.isDueAt(this.expiryPause === undefined ? timeMs : this.segments.clockAt(timeMs))
@@ -141,7 +141,7 @@ export class SegmentKvStore implements KvStore {
   }
 
   setMemoryRules(rules: MemoryRules): void {
-    if (!sameRules(rules, this.memoryRules)) this.segments.setCap(rules.maxBytes, rules.policy, rules.keepsLarge);
+    if (!sameRules(rules, this.memoryRules)) this.segments.setLimit(rules.maxBytes, rules.policy, rules.keepsLarge);
     this.segments.cap.knowsCollections ||= rules.knowsCollections === true;
     this.segments.cap.hasSmallRecords ||= rules.hasSmallRecords === true;
     this.segments.cap.hasLargeElements ||= rules.hasLargeElements === true;
@@ -159,7 +159,7 @@ export class SegmentKvStore implements KvStore {
   }
 
   advanceTime(timeMs: number): void {
-    this.segments.tick(timeMs, UPKEEP_BYTES);
+    this.segments.tick(timeMs, MAINTENANCE_BYTES);
   }
 
   onFounded(clusterId: string): void {
@@ -297,7 +297,7 @@ export class SegmentKvStore implements KvStore {
   private startEmpty(): void {
     const before = this.segments;
     this.segments = this.newStore(this.seed);
-    this.segments.setCap(before.cap.maxBytes, before.cap.policy);
+    this.segments.setLimit(before.cap.maxBytes, before.cap.policy);
     this.segments.cap.knowsCollections = before.cap.knowsCollections;
     this.segments.cap.hasSmallRecords = before.cap.hasSmallRecords;
     this.segments.cap.hasLargeElements = before.cap.hasLargeElements;

@@ -60,9 +60,9 @@ export interface KvStore {
    * key expires earlier, and nothing awaits removal before then. It may be too early, but advancing the time to it then
    * yields a later one within a bounded number of attempts.
    */
-  readonly upkeepDueMs: number;
-  /** Returns whether `upkeepDueMs` is reached at that time, usually without examining every segment. */
-  isUpkeepDueAt(timeMs: number): boolean;
+  readonly maintenanceDueMs: number;
+  /** Returns whether `maintenanceDueMs` is reached at that time, usually without examining every segment. */
+  isMaintenanceDueAt(timeMs: number): boolean;
   /**
    * Advances the log time to `timeMs`; an earlier time counts as the largest so far. Keys that have expired by then
    * cease to exist and are removed, over several calls if there are many.

@@ -55,13 +55,13 @@ export function costOfWrite(store: SegmentStore, request: KeyWrite, nowMs: numbe
   if (command.writes === 'nothing') return FREE;
   if (request.type === 'change-hash') return costOfChange(store, request);
   if (patchOf(store, request) !== undefined) return costOfTransaction(store, [request], nowMs);
-  const isThere = store.lookUp(request.key, nowMs) === 'hit';
-  const oldBytes = isThere ? store.entry.valueBytes : 0;
-  if (command.writes === 'lifetime') return isThere ? costOfLifetime(store, request.key, oldBytes) : FREE;
+  const exists = store.lookUp(request.key, nowMs) === 'hit';
+  const oldBytes = exists ? store.entry.valueBytes : 0;
+  if (command.writes === 'lifetime') return exists ? costOfLifetime(store, request.key, oldBytes) : FREE;
   const valueBytes = command.writtenBytes(request, oldBytes);
   const isInPieces = request.type === 'set' && valueBytes > LIMITS.largeValueBytes;
   const bytes = placed(store, request.key.length, valueBytes, isInPieces ? LOGGED_PIECES_BYTES : Infinity);
-  return { bytes, grows: !isThere || valueBytes > oldBytes };
+  return { bytes, grows: !exists || valueBytes > oldBytes };
 }
 
 /** Returns the cost of a TTL change. For a large value only the head is rewritten. */
@@ -72,11 +72,11 @@ function costOfLifetime(store: SegmentStore, key: Uint8Array, valueBytes: number
 
 function costOfChange(store: SegmentStore, request: ChangeHash): WriteCost {
   const { key } = request;
-  const isThere = store.lookUp(key, store.clockMs) === 'hit';
-  if (isThere && !store.entry.isHash) return FREE;
+  const exists = store.lookUp(key, store.clockMs) === 'hit';
+  if (exists && !store.entry.isHash) return FREE;
   // A collection that has lost a bucket is replaced by a new one.
   const prepared =
-    (isThere ? prepareChange(store, request, store.hashes.found(key)) : undefined) ??
+    (exists ? prepareChange(store, request, store.hashes.found(key)) : undefined) ??
     prepareChange(store, request, undefined);
   return placedBuckets(store, key.length, prepared?.plan ?? NO_COST);
 }

@@ -152,8 +152,8 @@ export class CountedBTree {
   readAhead(ranges: Iterable<RankRange>): Paced<void> {
     return readPagesAhead(this.store, this.root, this.header.height, ranges, (parent, index, level) => {
       const number = parent.numberAt(index);
-      const isThere = this.pages?.has(number) === true || this.store.get(PAGE_FIELD + number) !== undefined;
-      return isThere ? this.child(parent, index, level) : undefined;
+      const exists = this.pages?.has(number) === true || this.store.get(PAGE_FIELD + number) !== undefined;
+      return exists ? this.child(parent, index, level) : undefined;
     });
   }
 

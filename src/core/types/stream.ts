@@ -62,7 +62,7 @@ export class Stream implements OpenCollection {
   /** The number of entries ever added. */
   added = 0;
   /** Whether the stream exists, which it may without entries. */
-  isThere = false;
+  exists = false;
   private readonly fields: CollectionFields;
   private readonly tree: CountedBTree;
   private readonly groupNumbers = new Map<string, number>();
@@ -76,7 +76,7 @@ export class Stream implements OpenCollection {
     this.tree = new CountedBTree(fields, BY_ID);
     const state = fields.get(STATE_FIELD);
     if (state === undefined) return;
-    this.isThere = true;
+    this.exists = true;
     const reader = new ByteReader(state);
     [this.lastId, this.deletedId] = [idIn(reader.raw(ID_BYTES)), idIn(reader.raw(ID_BYTES))];
     this.added = reader.varint();
@@ -228,7 +228,7 @@ export class Stream implements OpenCollection {
       for (let i = 0; i < stampBytes; i++) state.uint8(Math.floor((this.writer?.random() ?? 0) * 256));
       this.fields.set(STATE_FIELD, state.written());
     }
-    this.isThere = true;
+    this.exists = true;
     this.tree.save();
     this.fields.save();
   }

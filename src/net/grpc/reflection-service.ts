@@ -11,7 +11,7 @@ import { toGrpcStatus } from './status.js';
 
 const SERVED = ['dcache.v1.Kv', 'dcache.v1.Cluster', 'grpc.health.v1.Health', 'grpc.reflection.v1.ServerReflection'];
 
-type Question = ServerReflectionRequest['messageRequest'];
+type ReflectionQuery = ServerReflectionRequest['messageRequest'];
 type Answer = NonNullable<ServerReflectionResponse['messageResponse']>;
 
 /** Replies to serialised ServerReflectionRequests until the caller ends the stream. */
@@ -33,14 +33,14 @@ function answerTo(request: ServerReflectionRequest): Buffer {
   return Buffer.from(ServerReflectionResponse.encode(response).finish());
 }
 
-function answer(question: Question): Answer {
-  switch (question?.$case) {
+function answer(query: ReflectionQuery): Answer {
+  switch (query?.$case) {
     case 'listServices':
       return { $case: 'listServicesResponse', value: { service: SERVED.map((name) => ({ name })) } };
     case 'fileByFilename':
-      return descriptorsOf((file) => file.name === question.value, question.value);
+      return descriptorsOf((file) => file.name === query.value, query.value);
     case 'fileContainingSymbol':
-      return descriptorsOf((file) => file.symbols.includes(question.value), question.value);
+      return descriptorsOf((file) => file.symbols.includes(query.value), query.value);
     case 'fileContainingExtension':
     case 'allExtensionNumbersOfType':
       return failure(status.NOT_FOUND, 'the schemas of dcache have no extensions');

@@ -24,10 +24,10 @@ export class Refusal {
   }
 }
 
-export type Question = Readonly<Record<string, unknown>>;
+export type HttpQuery = Readonly<Record<string, unknown>>;
 
 /** Resolves with the JSON object in the body, or with a refusal. Rejects if the connection breaks. */
-export async function readQuestion(request: IncomingMessage): Promise<Question | Refusal> {
+export async function readQuery(request: IncomingMessage): Promise<HttpQuery | Refusal> {
   if (!/^application\/json\b/i.test(request.headers['content-type'] ?? '')) {
     return new Refusal(415, 'send JSON, with the header content-type: application/json');
   }
@@ -39,8 +39,8 @@ export async function readQuestion(request: IncomingMessage): Promise<Question |
     parts.push(part);
   }
   try {
-    const question: unknown = JSON.parse(Buffer.concat(parts).toString());
-    if (typeof question === 'object' && question !== null && !Array.isArray(question)) return { ...question };
+    const query: unknown = JSON.parse(Buffer.concat(parts).toString());
+    if (typeof query === 'object' && query !== null && !Array.isArray(query)) return { ...query };
   } catch {
     // The error is reported below, without echoing the input.
   }

@@ -24,7 +24,7 @@ import { AcceptedSockets } from '../link/accepted-sockets.js';
 import { listenOn } from '../link/listen.js';
 import { authContextWith } from '../security/basic-login.js';
 import type { PortGuard } from '../security/port-guard.js';
-import { isOwnName, type Question, readQuestion, Refusal } from './http-question.js';
+import { isOwnName, type HttpQuery, readQuery, Refusal } from './http-question.js';
 import { pageFile } from './page-file.js';
 
 /** The result of one health check of a node. `details` are shown in either case. */
@@ -89,7 +89,7 @@ function healthReply(health: Health): Reply {
 
 interface Asked {
   readonly query: URLSearchParams;
-  readonly question: Question;
+  readonly question: HttpQuery;
   readonly authContext: AuthContext | undefined;
 }
 
@@ -182,7 +182,7 @@ async function reply(request: IncomingMessage, options: HttpServerOptions): Prom
       error: `without authentication, a node does not expose keys under an unknown host name: ${remedy}`,
     });
   }
-  const question = await readQuestion(request);
+  const question = await readQuery(request);
   if (question instanceof Refusal) {
     return json(question.status, { error: question.error }, { connection: 'close' });
   }

@@ -38,11 +38,11 @@ export class HostNames {
     const { last } = known;
     if (last === undefined) return answer;
     let timer: NodeJS.Timeout | undefined;
-    const patience = new Promise<typeof last>((resolve) => {
+    const deadline = new Promise<typeof last>((resolve) => {
       timer = setTimeout(() => resolve(last), this.maxWaitMs);
     });
     try {
-      return await Promise.race([answer, patience]);
+      return await Promise.race([answer, deadline]);
     } catch {
       return last;
     } finally {

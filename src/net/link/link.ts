@@ -81,7 +81,7 @@ export interface LinkTimings {
   /** The interval at which one end pings the other and both check for signs of life. */
   readonly keepaliveMs: number;
   /** The timeout from the start of a connection to its handshake. */
-  readonly greetingMs: number;
+  readonly handshakeMs: number;
 }
 
 interface LinkOptions {
@@ -158,8 +158,8 @@ export class Link {
     const { timings, scheduler } = options;
     this.timings = timings;
     this.scheduler = scheduler;
-    this.cancelTimer = scheduler.after(timings.greetingMs, () => {
-      this.fail(new LinkFault('silent', `no handshake within ${timings.greetingMs} ms`));
+    this.cancelTimer = scheduler.after(timings.handshakeMs, () => {
+      this.fail(new LinkFault('silent', `no handshake within ${timings.handshakeMs} ms`));
     });
     if ('socket' in options) {
       this.accepted = options;

@@ -51,7 +51,7 @@ export function resolveEcc(
   memoryRules: MemoryRules,
 ): EccConfig {
   const code = resolveCode(options, nodes);
-  checkCap(memoryRules, code, options.workers ?? 1);
+  checkMemoryLimit(memoryRules, code, options.workers ?? 1);
   return {
     ...code,
     dataListen: address('dataListen', options.dataListen ?? dataListen),
@@ -169,7 +169,7 @@ export function minMemoryBytes({ k, m }: Code): number {
 /**
  * Throws CONFIG_INVALID for a memory limit that the reserve would almost use up, so that every write would be refused.
  */
-function checkCap({ maxBytes }: MemoryRules, { k, m }: Code, workers: number): void {
+function checkMemoryLimit({ maxBytes }: MemoryRules, { k, m }: Code, workers: number): void {
   const shape = { k, m, layout: STANDARD_LAYOUT };
   const min = minMemoryBytes(shape) / 1024 ** 2;
   if (maxBytes >= min * 1024 ** 2) return;

@@ -57,8 +57,8 @@ export class SlotOwnersOfNode {
     const byPart = leaders.map((nodeId) => {
       const address = view?.redisClusterAddresses.find((known) => known.nodeId === nodeId)?.address;
       // A client is not redirected to a node that is down. This node holds its request until there is a new leader.
-      const isThere = nodeId !== undefined && nodeId !== this.nodeId && !down.includes(nodeId);
-      return isThere && address !== undefined ? this.ownerAt(nodeId, address, view) : self;
+      const isUp = nodeId !== undefined && nodeId !== this.nodeId && !down.includes(nodeId);
+      return isUp && address !== undefined ? this.ownerAt(nodeId, address, view) : self;
     });
     return { self, byPart, epoch };
   }

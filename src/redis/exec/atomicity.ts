@@ -7,5 +7,5 @@ export function spansPartitions({ node }: RedisClient): boolean {
 }
 
 export function canBeAtomic(client: RedisClient, keys: readonly Uint8Array[]): boolean {
-  return spansPartitions(client) || client.node.service.areTogether(keys);
+  return spansPartitions(client) || client.node.service.areColocated(keys);
 }

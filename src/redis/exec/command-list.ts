@@ -74,13 +74,13 @@ export function answerOf(replies: readonly Uint8Array[], maxBytes: number): Scri
 export function isReservedForWaiters(run: Omit<ListRun, 'runScript'>, keys: readonly Uint8Array[]): boolean {
   const { executor } = run;
   const watch = executor.overlay.remote ?? run.watch;
-  if (watch === undefined || keys.every((key) => watch.takersOf(key) === 0)) return false;
+  if (watch === undefined || keys.every((key) => watch.consumersOf(key) === 0)) return false;
   for (const key of keys) {
     const { found, of } = executor.ask({ type: 'inspect', key });
     if (!found) continue;
     if (of !== 'list' && of !== 'zset') return false;
     return (
-      (of === 'list' ? List.open(executor, key).length : SortedSet.open(executor, key).count) <= watch.takersOf(key)
+      (of === 'list' ? List.open(executor, key).length : SortedSet.open(executor, key).count) <= watch.consumersOf(key)
     );
   }
   return false;

@@ -130,7 +130,7 @@ export interface LoneSetting {
   readonly nowMs: number;
   readonly features: Features;
   readonly wantsEvents: boolean;
-  readonly watch?: Pick<KeyWatch, 'takersOf' | 'reservedMs'> | undefined;
+  readonly watch?: Pick<KeyWatch, 'consumersOf' | 'reservedMs'> | undefined;
   /** It is given only for a read-only command. */
   readonly branchCache?: BranchCache | undefined;
 }
@@ -150,8 +150,8 @@ export function executeLone(
   if (call === undefined || call.bytes > MAX_BYTES) return undefined;
   if (call instanceof LoneBatch && call.indexes.some((index) => index > 0)) return undefined;
   const { features, watch } = setting;
-  const hasTakers = features.reservations && watch !== undefined && watch.takersOf(key) > 0;
-  if (hasTakers && mayHaveToWait(call, watch.reservedMs(key) !== undefined)) return undefined;
+  const hasConsumers = features.reservations && watch !== undefined && watch.consumersOf(key) > 0;
+  if (hasConsumers && mayHaveToWait(call, watch.reservedMs(key) !== undefined)) return undefined;
   const context = new LoneContext(key, read, setting);
   let reply: Uint8Array;
   try {
@@ -166,7 +166,7 @@ export function executeLone(
   const result = isLocal ? reply : encodeReplies([reply]);
   const { write, events } = context;
   const wakes =
-    hasTakers && write !== undefined && (call instanceof LoneBatch ? call.commands.some(isPush) : isPush(call));
+    hasConsumers && write !== undefined && (call instanceof LoneBatch ? call.commands.some(isPush) : isPush(call));
   return { encodedReply: wakes ? withWokenKeys(result, [key]) : result, write, events };
 }
 

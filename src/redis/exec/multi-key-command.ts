@@ -61,7 +61,7 @@ class MultiKeyCall extends CommandCall {
     this.fallBack = fallBack;
     // Only a program spans hash slots, and reads without a log entry in raft mode.
     const isStoreTransaction = !this.isStaged && this.kind !== 'read' && args.length % command.keys[2] === 0;
-    if (!isStoreTransaction || !isDirectCall({ command, args }) || !client.node.service.areTogether(keys))
+    if (!isStoreTransaction || !isDirectCall({ command, args }) || !client.node.service.areColocated(keys))
       this.direct = undefined;
   }
 

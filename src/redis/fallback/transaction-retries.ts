@@ -21,7 +21,7 @@ export function retriesFor(
   { node }: RedisClient,
   steps: readonly Step[],
   isWatched: boolean,
-  areTogether: boolean,
+  areColocated: boolean,
 ): Retries {
   const kinds = new Set(steps.flatMap(({ queued }) => (writes(queued) ? (queued.command.delivers ?? []) : [])));
   if (steps.some(({ queued, listed }) => listed !== undefined && isEval(queued))) kinds.add('upToCount');
@@ -30,7 +30,7 @@ export function retriesFor(
   const onlyFrees =
     node.service.features.stagedBatches &&
     steps.every(({ queued }) => !writes(queued) || mayFreeMemory(queued.command));
-  if (kinds.size === 0) return { maySlice: onlyFrees || (areTogether && consumesRanges(steps)), mayLimit: false };
+  if (kinds.size === 0) return { maySlice: onlyFrees || (areColocated && consumesRanges(steps)), mayLimit: false };
   return { maySlice: true, mayLimit: isWatched || node.service.features.stagedBatches || !kinds.has('wholeCount') };
 }
 

@@ -9,7 +9,7 @@ const KEYWORDS = new Set(
 const BLANK = /[ \t\v\f\r\n]+/y;
 const NAME = /[A-Za-z_]\w*/y;
 const NUMBER = /\.?\d(?:[eE][+-]?|[\w.])*/y;
-const WHOLE_NUMBER = /^(?:0[xX][\da-fA-F]+|(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?)$/;
+const DECIMAL_NUMBER = /^(?:0[xX][\da-fA-F]+|(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?)$/;
 const SIGN = /\.\.\.|\.\.|==|~=|<=|>=|[-+*/%^#<>=(){}[\];:,.]/y;
 const PLAIN = /[^\\\n"']*/y;
 const LONG = /\[(=*)\[/y;
@@ -64,7 +64,7 @@ export class Tokens {
     if (name !== undefined) return { type: KEYWORDS.has(name) ? 'sign' : 'name', text: name, line };
     const number = this.match(NUMBER);
     if (number !== undefined) {
-      if (!WHOLE_NUMBER.test(number)) throw new CompileError(line, `malformed number near '${number}'`);
+      if (!DECIMAL_NUMBER.test(number)) throw new CompileError(line, `malformed number near '${number}'`);
       return { type: 'number', text: number, value: Number(number), line };
     }
     const first = text[at];

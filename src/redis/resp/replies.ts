@@ -75,11 +75,11 @@ export function errorReply(text: string): Reply {
 }
 
 /** The byte `-`, which begins an error. */
-const ERROR_SIGN = 0x2d;
+const ERROR_TAG = 0x2d;
 
 export function isError(reply: Reply): boolean {
   if (typeof reply !== 'object' || reply === null || !('type' in reply)) return false;
-  return reply.type === 'error' || (reply.type === 'written' && reply.bytes[0] === ERROR_SIGN);
+  return reply.type === 'error' || (reply.type === 'written' && reply.bytes[0] === ERROR_TAG);
 }
 
 /** Returns the upper-case word with which an error begins. */

@@ -21,9 +21,9 @@ const NONE_HERE: BuiltKeys = (key) => {
 const NO_KEYS: RemoteKeys = {
   random: Math.random,
   isGuessing: () => false,
-  areTogether: () => true,
+  areColocated: () => true,
   skewOf: () => 0,
-  takersOf: () => 0,
+  consumersOf: () => 0,
 };
 
 /** Runs the script in one step. Returns undefined if it needs `runKeylessSliced`. */

@@ -17,13 +17,13 @@ export interface BatchedProgram extends Script {
   readonly indexes: readonly number[];
 }
 
-const BATCH_SIGN = 128;
+const BATCH_TAG = 128;
 /** No reply and no result of a command list begins with this byte. */
-const RESULTS_SIGN = 3;
+const RESULTS_TAG = 3;
 
 export function encodeBatch(programs: readonly BatchedProgram[]): Uint8Array {
   const bytes = programs.reduce((sum, { program, indexes }) => sum + program.length + 3 * indexes.length + 64, 0);
-  const writer = new ByteWriter(Buffer.allocUnsafe(bytes)).uint8(BATCH_SIGN);
+  const writer = new ByteWriter(Buffer.allocUnsafe(bytes)).uint8(BATCH_TAG);
   for (const { readsOnly, digest, indexes, program } of programs) {
     writer
       .uint8(readsOnly ? 1 : 0)
@@ -40,7 +40,7 @@ export function encodeBatch(programs: readonly BatchedProgram[]): Uint8Array {
  * @throws MalformedBytes
  */
 export function decodeBatch(bytes: Uint8Array): readonly BatchedProgram[] | undefined {
-  if (bytes[0] !== BATCH_SIGN) return undefined;
+  if (bytes[0] !== BATCH_TAG) return undefined;
   const reader = new ByteReader(bytes.subarray(1));
   const programs: BatchedProgram[] = [];
   while (reader.remaining > 0) {
@@ -54,7 +54,7 @@ export function decodeBatch(bytes: Uint8Array): readonly BatchedProgram[] | unde
 
 export function encodeBatchResults(all: readonly Uint8Array[]): Uint8Array {
   const writer = new ByteWriter(Buffer.allocUnsafe(all.reduce((sum, { length }) => sum + length + 8, 1))).uint8(
-    RESULTS_SIGN,
+    RESULTS_TAG,
   );
   for (const encodedReply of all) writer.lengthAndBytes(encodedReply);
   return writer.written();
@@ -62,7 +62,7 @@ export function encodeBatchResults(all: readonly Uint8Array[]): Uint8Array {
 
 /** Returns views of each program's result, or undefined if nothing was done. */
 export function decodeBatchResults(encodedReply: Uint8Array): readonly Uint8Array[] | undefined {
-  if (encodedReply[0] !== RESULTS_SIGN) return undefined;
+  if (encodedReply[0] !== RESULTS_TAG) return undefined;
   const reader = new ByteReader(encodedReply.subarray(1));
   const all: Uint8Array[] = [];
   while (reader.remaining > 0) all.push(reader.lengthAndBytes());

@@ -85,7 +85,7 @@ export class ProgramRun {
 
   private onPushed(key: Uint8Array): void {
     const { overlay } = this;
-    if (((overlay.remote ?? this.engine.watch)?.takersOf(key) ?? 0) === 0) return;
+    if (((overlay.remote ?? this.engine.watch)?.consumersOf(key) ?? 0) === 0) return;
     (this.woken ??= new Set()).add(key);
     const name = textOf(key);
     if (overlay.wokenBy?.has(name) !== true) (overlay.wokenBy ??= new Map()).set(name, overlay.script);

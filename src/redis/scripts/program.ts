@@ -55,14 +55,14 @@ export interface KeyList {
 }
 
 export function encodeProgram(program: Program): Uint8Array {
-  return encoded(program, program.mayPublish === true ? PUBLISHES_SIGN : 0);
+  return encoded(program, program.mayPublish === true ? PUBLISHES_TAG : 0);
 }
 
 function encoded({ text, args, protocol, scope }: Omit<Program, 'mayPublish'>, sign: number): Uint8Array {
   const writer = scratch;
   writer.clear();
-  const extras = (scope?.lists ? KEY_LISTS_SIGN : 0) + (scope?.unstorable ? UNSTORABLE_SIGN : 0);
-  writer.uint8(sign + protocol + (scope === undefined ? 0 : SCOPE_SIGN + extras));
+  const extras = (scope?.lists ? KEY_LISTS_TAG : 0) + (scope?.unstorable ? UNSTORABLE_TAG : 0);
+  writer.uint8(sign + protocol + (scope === undefined ? 0 : SCOPE_TAG + extras));
   if (scope !== undefined) {
     const { database, isCluster, declared, prefixes } = scope;
     writer
@@ -108,11 +108,11 @@ export interface CommandList<Word = Uint8Array> {
 }
 
 /** The flags that are added to the protocol version in the first byte. */
-const UNSTORABLE_SIGN = 4;
-const KEY_LISTS_SIGN = 8;
-const LIST_SIGN = 16;
-const PUBLISHES_SIGN = 32;
-const SCOPE_SIGN = 64;
+const UNSTORABLE_TAG = 4;
+const KEY_LISTS_TAG = 8;
+const LIST_TAG = 16;
+const PUBLISHES_TAG = 32;
+const SCOPE_TAG = 64;
 /** Stands for a Redis Cluster client in place of a database number. */
 const CLUSTER = 255;
 /**
@@ -146,7 +146,7 @@ export function encodeCommands({ watched, yields = [], commands, protocol }: Com
   if (watched.some(({ stamp }) => stamp !== undefined)) {
     for (const { stamp = EMPTY_BYTES } of watched) writer.lengthAndBytes(stamp);
   }
-  return encoded({ text: LIST_TEXT, args: [takeScratch(), ...yields], protocol }, LIST_SIGN);
+  return encoded({ text: LIST_TEXT, args: [takeScratch(), ...yields], protocol }, LIST_TAG);
 }
 
 function writeSeen(writer: ByteWriter, { key, version, expiresAtMs }: SeenKey): void {
@@ -165,7 +165,7 @@ export function* pendingCommands({ watched, yields = [], commands, protocol }: C
   const after = new ByteWriter();
   if (watched.some(({ stamp }) => stamp !== undefined))
     yield* forEachPaced(watched, ({ stamp = EMPTY_BYTES }) => after.lengthAndBytes(stamp));
-  const head = new ByteWriter().uint8(LIST_SIGN + protocol).lengthAndBytes(LIST_TEXT);
+  const head = new ByteWriter().uint8(LIST_TAG + protocol).lengthAndBytes(LIST_TEXT);
   head.varint(1 + yields.length).varint(before.length + words.length + after.length);
   yield* forEachPaced(yields, (key) => after.lengthAndBytes(key));
   return {
@@ -197,7 +197,7 @@ export function listedScriptIn(
 
 /** Returns whether the bytes are a list of commands, without the prefix of a batch, a long script or a delivery limit. */
 export function isCommandList(program: Uint8Array): boolean {
-  return program[0] === LIST_SIGN + 2 || program[0] === LIST_SIGN + 3;
+  return program[0] === LIST_TAG + 2 || program[0] === LIST_TAG + 3;
 }
 
 /**
@@ -265,19 +265,19 @@ function skipStrings(reader: ByteReader): void {
 }
 
 function hasListSign(bytes: Uint8Array): boolean {
-  return ((bytes[0] ?? 0) & LIST_SIGN) !== 0;
+  return ((bytes[0] ?? 0) & LIST_TAG) !== 0;
 }
 
 /** Decodes a script, or the script that wraps a command list. */
 function envelopeIn(bytes: Uint8Array, readStrings: ReadStrings): Program {
   const reader = new ByteReader(bytes);
   const sign = reader.uint8();
-  const protocol = sign % UNSTORABLE_SIGN === 3 ? 3 : 2;
-  const scope = (sign & SCOPE_SIGN) === 0 ? undefined : scopeIn(reader, sign, readStrings);
+  const protocol = sign % UNSTORABLE_TAG === 3 ? 3 : 2;
+  const scope = (sign & SCOPE_TAG) === 0 ? undefined : scopeIn(reader, sign, readStrings);
   const text = reader.lengthAndBytes();
   const args = readStrings(reader);
   reader.end();
-  const mayPublish = (sign & PUBLISHES_SIGN) !== 0;
+  const mayPublish = (sign & PUBLISHES_TAG) !== 0;
   return scope === undefined ? { text, args, protocol, mayPublish } : { text, args, protocol, mayPublish, scope };
 }
 
@@ -293,8 +293,8 @@ function scopeIn(reader: ByteReader, sign: number, readStrings: ReadStrings): Sc
     isCluster,
     declared: reader.varint(),
     prefixes: listIn(reader, bytesIn),
-    lists: (sign & KEY_LISTS_SIGN) === 0 ? undefined : listIn(reader, () => keyListIn(reader, readStrings)),
-    unstorable: (sign & UNSTORABLE_SIGN) === 0 ? undefined : listIn(reader, unstorableKeyIn),
+    lists: (sign & KEY_LISTS_TAG) === 0 ? undefined : listIn(reader, () => keyListIn(reader, readStrings)),
+    unstorable: (sign & UNSTORABLE_TAG) === 0 ? undefined : listIn(reader, unstorableKeyIn),
   };
 }
 
@@ -361,10 +361,10 @@ export function isTooMuch(encodedReply: Uint8Array): boolean {
  * Precedes a program that has a delivery limit, after the marker of a long script if there is one. From cluster version
  * 7 on.
  */
-const LIMIT_SIGN = 130;
+const LIMIT_TAG = 130;
 
 export function withDeliveryLimit(program: Uint8Array, limit: number): Uint8Array {
-  return new ByteWriter(program.length + 8).uint8(LIMIT_SIGN).varint(limit).raw(program).finish();
+  return new ByteWriter(program.length + 8).uint8(LIMIT_TAG).varint(limit).raw(program).finish();
 }
 
 /**
@@ -372,7 +372,7 @@ export function withDeliveryLimit(program: Uint8Array, limit: number): Uint8Arra
  * @throws MalformedBytes
  */
 export function splitDeliveryLimit(bytes: Uint8Array): { readonly program: Uint8Array; readonly limit: number } {
-  if (bytes[0] !== LIMIT_SIGN) return { program: bytes, limit: Infinity };
+  if (bytes[0] !== LIMIT_TAG) return { program: bytes, limit: Infinity };
   const reader = new ByteReader(bytes.subarray(1));
   return { limit: reader.varint(), program: reader.raw(reader.remaining) };
 }

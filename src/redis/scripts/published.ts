@@ -14,12 +14,12 @@ export interface PublishedMessage {
 }
 
 /** No reply begins with this byte. */
-const MESSAGES_SIGN = 0;
+const MESSAGES_TAG = 0;
 
 /** Prepends the messages to the reply. Returns the reply unchanged if there are none. */
 export function withMessages(reply: Uint8Array, messages: readonly PublishedMessage[]): Uint8Array {
   if (messages.length === 0) return reply;
-  const writer = new ByteWriter().uint8(MESSAGES_SIGN).varint(messages.length);
+  const writer = new ByteWriter().uint8(MESSAGES_TAG).varint(messages.length);
   for (const { isSharded, channel, data } of messages) {
     writer
       .uint8(isSharded ? 1 : 0)
@@ -32,7 +32,7 @@ export function withMessages(reply: Uint8Array, messages: readonly PublishedMess
 /** Works like `withMessages`, for a reply that is written next. */
 export function* writeMessages(output: PacedOutput, messages: readonly PublishedMessage[]): Paced<void> {
   if (messages.length === 0) return;
-  output.varint(MESSAGES_SIGN);
+  output.varint(MESSAGES_TAG);
   output.varint(messages.length);
   for (const { isSharded, channel, data } of messages) {
     output.varint(isSharded ? 1 : 0);
@@ -52,7 +52,7 @@ export function messagesIn(encodedReply: Uint8Array): {
   readonly reply: Uint8Array;
   readonly messages: readonly PublishedMessage[];
 } {
-  if (encodedReply[0] !== MESSAGES_SIGN) return { reply: encodedReply, messages: [] };
+  if (encodedReply[0] !== MESSAGES_TAG) return { reply: encodedReply, messages: [] };
   const reader = new ByteReader(encodedReply.subarray(1));
   const messages: PublishedMessage[] = [];
   for (let left = reader.varint(); left > 0; left--) {

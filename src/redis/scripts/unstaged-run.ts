@@ -90,7 +90,7 @@ export class UnstagedRun extends OneStepRun {
     };
     const onChanged = (key: Uint8Array | undefined): undefined =>
       void (long.isOvertaken ||= key === undefined || overlay.hasSeen(key));
-    const unwatch = watch?.watchAll({ takers: 0, onChanged });
+    const unwatch = watch?.watchAll({ consumers: 0, onChanged });
     return long;
   }
 

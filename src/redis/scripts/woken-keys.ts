@@ -9,7 +9,7 @@ import { ByteWriter } from '../../base/byte-writer.js';
 import { LIMITS } from '../../base/limits.js';
 
 /** No other result begins with this byte. */
-const WOKEN_SIGN = 6;
+const WOKEN_TAG = 6;
 /** Further keys are left out, so that the result still fits a forwarding link. */
 const MAX_KEY_BYTES = 16 * 1024;
 
@@ -26,7 +26,7 @@ export function withWokenKeys(result: Uint8Array, woken: Iterable<Uint8Array>): 
   let bytes = 0;
   const keys = [...woken].filter(({ length }) => (bytes += length + 2) <= MAX_KEY_BYTES);
   if (keys.length === 0 || result.length > LIMITS.maxFieldBytes) return result;
-  const writer = new ByteWriter().uint8(WOKEN_SIGN).varint(keys.length);
+  const writer = new ByteWriter().uint8(WOKEN_TAG).varint(keys.length);
   for (const key of keys) writer.lengthAndBytes(key);
   return writer.raw(result).finishView();
 }
@@ -35,7 +35,7 @@ export function withWokenKeys(result: Uint8Array, woken: Iterable<Uint8Array>): 
 export function splitWokenKeys(
   bytes: Uint8Array,
 ): { readonly keys: readonly Uint8Array[]; readonly result: Uint8Array } | undefined {
-  if (bytes[0] !== WOKEN_SIGN) return undefined;
+  if (bytes[0] !== WOKEN_TAG) return undefined;
   const reader = new ByteReader(bytes.subarray(1));
   const keys: Uint8Array[] = [];
   for (let left = reader.varint(); left > 0; left--) keys.push(reader.lengthAndBytes());

@@ -142,7 +142,7 @@ export class Sentinel implements Broker {
 
   /** Every user needs the events to follow a failover, whichever data channels that user may use. */
   mayUse(authContext: AuthContext): boolean {
-    return authContext.isFree() || authContext.user !== undefined;
+    return authContext.isUnrestricted() || authContext.user !== undefined;
   }
 
   private announceMaster(index: number, master: Master, mayQueriesWait: boolean): void {

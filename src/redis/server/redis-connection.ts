@@ -400,9 +400,9 @@ export class RedisConnection implements SocketReader {
    * Records the reply for a slot. It may be called synchronously, or by a store that is in the middle of an operation.
    */
   onReply(slot: ReplySlot, reply: Reply): void {
-    if (isLarge(reply)) return this.putTogether(slot, reply.inPieces());
+    if (isLarge(reply)) return this.assemble(slot, reply.inPieces());
     if (Array.isArray(reply) && isLongList(reply)) {
-      return this.putTogether(slot, writtenInPieces(reply, slot.isBarrier ? this.client.protocol : slot.protocol));
+      return this.assemble(slot, writtenInPieces(reply, slot.isBarrier ? this.client.protocol : slot.protocol));
     }
     slot.record(reply);
     if (this.client.node.hangsUp && isClusterFailure(reply)) this.cutOff();
@@ -429,7 +429,7 @@ export class RedisConnection implements SocketReader {
   }
 
   /** Builds one piece of a large reply, and yields to other clients before the next. */
-  private putTogether(slot: ReplySlot, pieces: Pieces): void {
+  private assemble(slot: ReplySlot, pieces: Pieces): void {
     let next: IteratorResult<undefined, Reply>;
     try {
       next = pieces.next();
@@ -437,7 +437,7 @@ export class RedisConnection implements SocketReader {
       return this.onReply(slot, this.failure(slot.command, error));
     }
     if (next.done === true) this.onReply(slot, next.value);
-    else setImmediate(() => this.putTogether(slot, pieces));
+    else setImmediate(() => this.assemble(slot, pieces));
   }
 
   private deliver(reply: Reply): void {

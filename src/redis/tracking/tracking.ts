@@ -56,7 +56,7 @@ export class Tracking implements Tracker {
   /** The commands whose replies have not been sent, in order. */
   private readonly unsent: Unsent[] = [];
   /** The last answered command's own changes that have yet to be reported, as happens in raft mode. */
-  private ownToCome = new Set<string>();
+  private pendingOwnWrites = new Set<string>();
   /** The commands queued since MULTI. */
   private queued: Unsent | undefined;
 
@@ -100,7 +100,7 @@ export class Tracking implements Tracker {
     this.track(unsent);
     return (reply) => {
       this.unsent.shift();
-      if (unsent.own.size > 0 && !isError(reply)) this.ownToCome = unsent.own;
+      if (unsent.own.size > 0 && !isError(reply)) this.pendingOwnWrites = unsent.own;
       this.invalidate(isError(reply) ? unsent.invalid?.concat(unsent.skipped) : unsent.invalid);
     };
   }
@@ -109,11 +109,11 @@ export class Tracking implements Tracker {
     const last = this.unsent.at(-1);
     if (keys === undefined && last !== undefined) last.invalid = undefined;
     if (keys === undefined) for (const own of this.owns) own.clear();
-    this.invalidate(keys?.filter((key) => !this.ownToCome.delete(key) && !this.holdsBack(key)));
+    this.invalidate(keys?.filter((key) => !this.pendingOwnWrites.delete(key) && !this.holdsBack(key)));
   }
 
   private get owns(): readonly Set<string>[] {
-    return [this.ownToCome, ...this.unsent.map(({ own }) => own)];
+    return [this.pendingOwnWrites, ...this.unsent.map(({ own }) => own)];
   }
 
   private holdsBack(key: string): boolean {
@@ -132,7 +132,7 @@ export class Tracking implements Tracker {
       name === 'set' && args.slice(2).some((word) => /^(?:[nx]x|[ep]xat)$/i.test(word.toString('latin1')));
     const isOwn = noLoop && ALWAYS_CHANGE.has(name) && !hasCondition && this.client.transaction === undefined;
     for (const key of keysAmong(command, args)) {
-      if (key.length > LIMITS.maxKeyBytes || !this.mayKnow(key)) continue;
+      if (key.length > LIMITS.maxKeyBytes || !this.mayAccess(key)) continue;
       const text = toLatin1(key);
       unsent.named.add(text);
       // From now on its cache may hold a value that is newer than its own write.
@@ -152,15 +152,15 @@ export class Tracking implements Tracker {
     void (named.size === 1 ? requests.change(fromLatin1(key), 'read', untilKnown) : requests.alone(untilKnown));
   }
 
-  private mayKnow(key: Uint8Array): boolean {
+  private mayAccess(key: Uint8Array): boolean {
     const { authContext } = this.client;
     const { user } = authContext;
-    return authContext.isFree() || (user !== undefined && mayUseKey(user, nameOf(key)));
+    return authContext.isUnrestricted() || (user !== undefined && mayUseKey(user, nameOf(key)));
   }
 
   private invalidate(keys: readonly string[] | undefined): void {
     const { client, options } = this;
-    const reportsFlushes = (key: Uint8Array): boolean => options.mode !== 'bcast' || this.mayKnow(key);
+    const reportsFlushes = (key: Uint8Array): boolean => options.mode !== 'bcast' || this.mayAccess(key);
     const names = keys === undefined ? null : [...new Set(keys)].map(fromLatin1).filter(reportsFlushes).map(nameOf);
     if (names?.length === 0) return;
     const target = options.redirect ?? client;

@@ -144,7 +144,7 @@ export class NearHolds implements KeptCopies {
    * @param touch Marks a key as read, since reads of the hottest keys never reach the primary. Undefined if eviction
    *   does not depend on reads.
    */
-  upkeep(touch: ((tag: number) => void) | undefined): void {
+  maintenance(touch: ((tag: number) => void) | undefined): void {
     const nowMs = this.deps.scheduler.nowMs();
     if (this.deps.rules.pairsLeft <= 0) {
       for (const hold of this.holds.values()) if (hold.untilMs < nowMs) this.recallFrom(hold, ALL_KEYS);

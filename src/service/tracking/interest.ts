@@ -69,7 +69,7 @@ export class Interest {
   }
 
   private readonly ofKeys: KeyWatcher = {
-    takers: 0,
+    consumers: 0,
     onChanged: (key, isAnnounced) => {
       if (isAnnounced === true) return undefined;
       this.forget(key);
@@ -78,7 +78,7 @@ export class Interest {
   };
 
   private readonly ofPrefixes: KeyWatcher = {
-    takers: 0,
+    consumers: 0,
     onChanged: (key, isAnnounced) =>
       isAnnounced !== true && (key === undefined || this.hasPrefix(key)) ? this.notify(key) : undefined,
   };

@@ -184,7 +184,7 @@ class Line implements KeyWatcher {
     this.onEmpty = onEmpty;
   }
 
-  get takers(): number {
+  get consumers(): number {
     return this.takes ? this.entries.length : 0;
   }
 

@@ -70,7 +70,7 @@ test('a node of a new cluster has caught up only once the version has risen', ()
   expect(emitted).toEqual([NO_USERS]);
 });
 
-test.each(['rising', 'unclear'] as const)('a version that stays %s is not awaited for ever', (given) => {
+test.each(['rising', 'unclear'] as const)('a version that stays %s is not awaited forever', (given) => {
   outlook = given;
   keyEvents.onLeader();
   keyEvents.onReadState({ context: asked[0] ?? new Uint8Array(), index: 3 });

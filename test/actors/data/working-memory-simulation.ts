@@ -47,7 +47,7 @@ export class WorkingMemorySimulation {
     await this.scheduler.advance(DURATION_MS);
     if (this.violation !== undefined) throw new Error(this.violation);
     const waiting = REQUESTS - counts.answered - counts.dropped - stalled.size;
-    if (waiting > 0) throw new Error(`I68: ${waiting} requests wait for ever`);
+    if (waiting > 0) throw new Error(`I68: ${waiting} requests wait forever`);
     const heldBytes = sumOf([...stalled].flat().map(({ bytes }) => bytes));
     if (sumOf(nodes.map(({ memory }) => memory.usedBytes)) !== heldBytes) throw new Error('I68: bytes have leaked');
   }

@@ -10,11 +10,11 @@ import type { DataReport } from '../../../src/core/cluster/leases/heartbeat.js';
 import { applyMapCommand } from '../../../src/core/cluster/map/apply-map-command.js';
 import type { GroupMember } from '../../../src/core/cluster/map/cluster-map.js';
 import { partitionOfSlot, slotOf } from '../../../src/core/cluster/slots.js';
-import { NO_CAP, type MemoryRules } from '../../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT, type MemoryRules } from '../../../src/core/store/reclaim/memory-cap.js';
 import { ALWAYS, FOREVER, type KvRequest, type Lifetime } from '../../../src/core/store/requests.js';
 import { applyAll, incarnationOf } from '../../core/cluster/some-maps.js';
 import { VirtualNodes, type Outcome } from './virtual-nodes.js';
-import { ACTING, keysOf, keysOfTheDead, loseN2, MAP, replicaOf, tableOf, WITHOUT_N2 } from './without-n2.js';
+import { ACTING, keysOf, keysOfFailedNode, loseN2, MAP, replicaOf, tableOf, WITHOUT_N2 } from './without-n2.js';
 
 const MIB = 1024 * 1024;
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -39,7 +39,7 @@ async function start(given: MemoryRules): Promise<void> {
   await cluster.updateMap(5, MAP);
 }
 
-function expectWithinCaps(): void {
+function expectWithinLimits(): void {
   for (const { side, isUp, self } of cluster.nodes) {
     if (isUp) expect(side.storeStats.bytes, `bytes of ${self.nodeId}`).toBeLessThanOrEqual(rules.maxBytes);
   }
@@ -47,7 +47,7 @@ function expectWithinCaps(): void {
 
 /** Sends all requests at once, round-robin to the live nodes. */
 function all(requests: readonly KvRequest[], ms = 6_000): Promise<Outcome[]> {
-  return cluster.executeAll(requests, ms, expectWithinCaps);
+  return cluster.executeAll(requests, ms, expectWithinLimits);
 }
 
 const isApplied = (outcome: Outcome): boolean => !(outcome instanceof DcacheError) && outcome?.type === 'set';
@@ -61,7 +61,7 @@ const isMiss = (outcome: Outcome): boolean =>
  * Restarts the node empty, and waits until it has resynced and is the primary again. If a primary has too little memory
  * to keep its log for the learner, it aborts the stream, and the Raft leader restarts the learner.
  */
-async function takeN2Back(): Promise<void> {
+async function rejoinN2(): Promise<void> {
   const member = incarnationOf(2, 2);
   let joining = applyAll(
     WITHOUT_N2,
@@ -102,7 +102,7 @@ afterEach(() => {
 
 describe('an expired value at an acting primary', () => {
   test('is missing immediately, and its memory is freed without any request', async () => {
-    await start(NO_CAP);
+    await start(NO_LIMIT);
     const keys = keysOf('short', 120);
     await all(keys.map((key) => set(key, 1_000, { type: 'ttl', ttlMs: 4_000 })));
     await all([set(keysOf('large', 1)[0] ?? '', 700_000, { type: 'ttl', ttlMs: 4_000 })]);
@@ -129,7 +129,7 @@ describe('a full cluster without one of its nodes', () => {
     }
     await loseN2(cluster);
     // Only the dead node's keys are written, with more data than the acting primary can hold.
-    const keys = keysOfTheDead('after');
+    const keys = keysOfFailedNode('after');
     let hits = 0;
     for (let round = 0; round < 60; round++) {
       const written = Array.from({ length: 60 }, () => keys.next().value);
@@ -167,7 +167,7 @@ describe('a full cluster without one of its nodes', () => {
       };
       expect((await inBatches((key) => set(key, 8_000, lifetime))).every(isApplied)).toBe(true);
       expect((await inBatches(get)).filter(isHit).length * 8_000).toBeGreaterThan(rules.maxBytes);
-      await takeN2Back();
+      await rejoinN2();
       expect(cluster.node(2).side.notReady).toBeUndefined();
       const reads = await inBatches(get);
       expect(reads.every((outcome) => isHit(outcome) || isMiss(outcome))).toBe(true);
@@ -196,7 +196,7 @@ describe('a full cluster without one of its nodes', () => {
   test('refuses writes without a policy, serves reads and deletes, and accepts writes again after deletes', async () => {
     await start({ maxBytes: 12 * MIB, policy: 'noeviction' });
     await loseN2(cluster);
-    const keys = keysOfTheDead('after');
+    const keys = keysOfFailedNode('after');
     const taken: string[] = [];
     for (;;) {
       const written = Array.from({ length: 12 }, () => keys.next().value);
@@ -235,14 +235,14 @@ describe('a full cluster without one of its nodes', () => {
     expect(held).toBeLessThan(keys.length);
     await loseN2(cluster);
     expect([await countHits(), await countHits()]).toEqual([held, held]);
-    await takeN2Back();
+    await rejoinN2();
     expect(await countHits()).toBe(held);
   });
 
   test('never returns an evicted or stale value, whichever node is primary', async () => {
     await start({ maxBytes: 12 * MIB, policy: 'lru' });
     const prng = new Prng(7);
-    const generator = keysOfTheDead('any');
+    const generator = keysOfFailedNode('any');
     const keys = Array.from({ length: 500 }, (_, i) => (i % 4 === 0 ? generator.next().value : `other ${i}`));
     /** The length of the last written value by key, or undefined if the key was removed. */
     const lengths = new Map<string, number>();
@@ -278,7 +278,7 @@ describe('a full cluster without one of its nodes', () => {
     await play(25);
     expect(seen.evictions).toBeGreaterThan(before.evictions + 20);
     expect(seen.hits).toBeGreaterThan(before.hits + 200);
-    await takeN2Back();
+    await rejoinN2();
     expect(cluster.node(2).side.storeStats.keys).toBeGreaterThan(0);
     await play(6);
   });

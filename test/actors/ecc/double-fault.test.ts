@@ -69,7 +69,7 @@ test('it is reported as a loss, and its keys become writable misses only once th
   expect(tableOf(cluster, ACTING).maybe(number)?.state).toBe('sealed');
 
   const survivors = [incarnationOf(1), incarnationOf(3)];
-  const declared = applyAll(without(MAP), [{ type: 'accept-loss', group: 1, epoch: 2, survivors, beginners: [] }]);
+  const declared = applyAll(without(MAP), [{ type: 'accept-loss', group: 1, epoch: 2, survivors, emptyMembers: [] }]);
   await cluster.updateMap(8, declared);
   await cluster.scheduler.advance(5_000);
   const second = await readAll();
@@ -85,7 +85,7 @@ test('it is reported as a loss, and its keys become writable misses only once th
 
 test('an earlier declaration does not cover a new loss', async () => {
   const survivors = [1, 2, 3].map((number) => incarnationOf(number));
-  const earlier = applyAll(MAP, [{ type: 'accept-loss', group: 1, epoch: 1, survivors, beginners: [] }]);
+  const earlier = applyAll(MAP, [{ type: 'accept-loss', group: 1, epoch: 1, survivors, emptyMembers: [] }]);
   await cluster.updateMap(6, earlier);
   const number = await damageOne(earlier);
   await readAll();

@@ -270,14 +270,14 @@ test('a draining node completes the requests in flight and accepts no more', asy
 describe('while too few members of a group are up', () => {
   // The primary of partition 1.0 is n2.
   const name = (number: number): NodeId => `n${number}` as NodeId;
-  const trouble = (changed: Partial<UnavailableGroup> = {}): void => {
+  const unavailable = (changed: Partial<UnavailableGroup> = {}): void => {
     troubles.onMap(MAP);
     troubles.onUnavailableGroups([{ group: 1, epoch: 1, over: [], silent: [name(2)], isLost: false, ...changed }]);
     router.onUnavailableGroups();
   };
 
   test('requests fail with the missing nodes if these may return, and other groups serve', async () => {
-    trouble();
+    unavailable();
     const request = execute(get(1, 0));
     execute(get(0, 0));
     await scheduler.settle();
@@ -287,7 +287,7 @@ describe('while too few members of a group are up', () => {
   });
 
   test('requests fail with DATA_LOSS and the remedy if the nodes cannot return', async () => {
-    trouble({ over: [name(2)], silent: [], isLost: true });
+    unavailable({ over: [name(2)], silent: [], isLost: true });
     const request = execute(set(1, 0));
     await scheduler.settle();
     expect(request.outcome).toMatchObject({ code: 'DATA_LOSS', outcome: 'not-done' });
@@ -295,7 +295,7 @@ describe('while too few members of a group are up', () => {
   });
 
   test('a report about another epoch is ignored', () => {
-    trouble({ epoch: 2 });
+    unavailable({ epoch: 2 });
     execute(get(1, 0));
     expect(forwarded).toHaveLength(1);
   });

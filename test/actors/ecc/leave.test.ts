@@ -37,7 +37,7 @@ test('ends when the node has left every group', async () => {
 
 test.each([
   ['there are no groups', () => leave.onKnown(EMPTY_MAP, false)],
-  ['nobody could take the node out', () => leave.onKnown(MAP, true)],
+  ['no leader could remove the node', () => leave.onKnown(MAP, true)],
   ['the others cannot do without it', () => leave.onRefused()],
 ])('ends when %s', async (_, notify) => {
   await begin();

@@ -44,7 +44,7 @@ async function start(policy: EvictionPolicy, ...mib: readonly number[]): Promise
   await cluster.updateMap(5, MAP);
 }
 
-function expectWithinCaps(): void {
+function expectWithinLimits(): void {
   for (const [i, { side }] of cluster.nodes.entries()) {
     expect(side.storeStats.bytes, `bytes of n${i + 1}`).toBeLessThanOrEqual(caps[i] ?? 0);
   }
@@ -52,7 +52,7 @@ function expectWithinCaps(): void {
 
 /** Sends all requests at once, round-robin to the nodes. */
 function all(requests: readonly KvRequest[], ms = 4_000): Promise<Outcome[]> {
-  return cluster.executeAll(requests, ms, expectWithinCaps);
+  return cluster.executeAll(requests, ms, expectWithinLimits);
 }
 
 const isRefused = (outcome: Outcome): boolean => outcome instanceof DcacheError && outcome.code === 'STORE_FULL';
@@ -85,7 +85,7 @@ test('a full cluster refuses writes, serves reads and deletes, and accepts write
   const halved = keys.filter((_, i) => i % 2 === 0);
   expect(await all(halved.map(del))).toEqual(halved.map(() => ({ type: 'delete', deleted: true })));
   await cluster.scheduler.advance(3_000);
-  expectWithinCaps();
+  expectWithinLimits();
   const again = Array.from({ length: halved.length / 2 }, (_, i) => `again ${i}`);
   expect((await all(again.map((key) => set(key, 4_000)))).filter(isApplied)).toHaveLength(again.length);
   expect(
@@ -207,10 +207,10 @@ test.each([
       (outcome) => outcome !== undefined && 'value' in outcome && outcome.value !== null,
     ).length;
     expect(there * 4_000).toBeGreaterThan((places === 'one group' ? 12 : 6) * MIB);
-    const isThere = (i: number): boolean =>
+    const exists = (i: number): boolean =>
       !(found[i] instanceof DcacheError) && found[i]?.type === 'get' && found[i].value !== null;
-    expect(isThere(keys.length - 1)).toBe(true);
-    if (policy === 'lru') expect(isThere(0)).toBe(false);
+    expect(exists(keys.length - 1)).toBe(true);
+    if (policy === 'lru') expect(exists(0)).toBe(false);
   },
 );
 
@@ -262,7 +262,7 @@ test('a node whose limit cannot hold its share reports that, stays within it, an
   const paused: boolean[] = [];
   for (let step = 0; step < 400; step++) {
     await cluster.scheduler.advance(10);
-    expectWithinCaps();
+    expectWithinLimits();
     const { refillPaused, brokenJoins } = cluster.node(2).reports.at(-1) ?? {};
     if (refillPaused === true) expect(brokenJoins?.length).toBeGreaterThan(0);
     paused.push(refillPaused === true);

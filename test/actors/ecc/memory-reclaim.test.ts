@@ -42,8 +42,8 @@ const isSet = (outcome: Outcome): boolean => !(outcome instanceof DcacheError) &
 
 let cluster = new VirtualNodes(0);
 
-async function start(capMib: number): Promise<void> {
-  cluster = new VirtualNodes(3, () => ({ maxBytes: capMib * MIB, policy: 'lru' }));
+async function start(limitMib: number): Promise<void> {
+  cluster = new VirtualNodes(3, () => ({ maxBytes: limitMib * MIB, policy: 'lru' }));
   await cluster.updateMap(5, newMap(2, 1));
 }
 
@@ -135,10 +135,10 @@ test('a node that is short of memory leaves a partition alone that it is only ta
     { k: 2, m: 1, layout: STANDARD_LAYOUT },
   );
   expect(memory.isShort).toBe(true);
-  const upkeep = { relieve: () => false, relieveMembers: () => undefined, cleanForMembers: () => false };
+  const maintenance = { relieve: () => false, relieveMembers: () => undefined, cleanForMembers: () => false };
   new MemoryReclaim({
     memory,
-    services: () => [{ primary, upkeep }],
+    services: () => [{ primary, maintenance }],
     nowMs: () => 0,
     trimCaches: () => undefined,
     reportPressure: () => undefined,

@@ -6,13 +6,13 @@ import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 let scheduler: VirtualScheduler;
 let ticks: Ticks;
 let isAtRest: boolean;
-let counted: { ticks: number; upkeeps: number };
+let counted: { ticks: number; maintenanceRounds: number };
 let onTick: () => void;
 
 beforeEach(() => {
   scheduler = new VirtualScheduler();
   isAtRest = true;
-  counted = { ticks: 0, upkeeps: 0 };
+  counted = { ticks: 0, maintenanceRounds: 0 };
   onTick = () => undefined;
   ticks = new Ticks({
     scheduler,
@@ -21,19 +21,19 @@ beforeEach(() => {
       counted.ticks++;
       onTick();
     },
-    onUpkeep: () => void counted.upkeeps++,
+    onMaintenance: () => void counted.maintenanceRounds++,
   });
   ticks.start();
 });
 
 /** Counts the ticks and maintenance runs within that many milliseconds. */
 async function within(ms: number): Promise<readonly [number, number]> {
-  const { ticks: before, upkeeps } = counted;
+  const { ticks: before, maintenanceRounds } = counted;
   await scheduler.advance(ms);
-  return [counted.ticks - before, counted.upkeeps - upkeeps];
+  return [counted.ticks - before, counted.maintenanceRounds - maintenanceRounds];
 }
 
-test('ticks and upkeep become rare 200 ms after the last work', async () => {
+test('ticks and maintenance become rare 200 ms after the last work', async () => {
   expect(await within(200)).toEqual([20, 4]);
   expect(await within(1_000)).toEqual([2, 2]);
 });
@@ -44,7 +44,7 @@ test('work makes them frequent immediately', async () => {
   expect((await within(100))[0]).toBe(10);
 });
 
-test('requests that wait for nothing bring upkeep back, and no ticks in between', async () => {
+test('requests that wait for nothing bring maintenance back, and no ticks in between', async () => {
   await scheduler.advance(500);
   ticks.stir();
   expect(await within(200)).toEqual([4, 4]);

@@ -20,7 +20,7 @@ import { loopKernel } from '../../../src/core/erasure/xor-kernel.js';
 import { runRebuild } from '../../../src/core/recovery/rebuild-plan.js';
 import { dataMessageBytes } from '../../../src/core/replication/codecs/message-codec.js';
 import type { DataMessage } from '../../../src/core/replication/messages.js';
-import { NO_CAP, type MemoryRules } from '../../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT, type MemoryRules } from '../../../src/core/store/reclaim/memory-cap.js';
 import type { Caller, KvReply, KvRequest } from '../../../src/core/store/requests.js';
 import { STANDARD_LAYOUT } from '../../../src/core/store/segments/layout.js';
 import { MetricsRecorder } from '../../../src/platform/metrics/recorder.js';
@@ -103,9 +103,9 @@ export class VirtualNode {
         this.replicas[group.id] = replica;
         return replica;
       },
-      submit: ({ applied }, onTaken) => {
+      submit: ({ applied }, onHandled) => {
         this.confirmed.push(applied);
-        onTaken();
+        onHandled();
       },
       report: (report) => this.reports.push(report),
       onSnapshotWritten: (written) => this.written.push(written),
@@ -141,7 +141,7 @@ export class VirtualNodes {
   /** @param rules The memory rules of n1, n2, ... */
   constructor(
     count: number,
-    rules: (number: number) => MemoryRules = () => NO_CAP,
+    rules: (number: number) => MemoryRules = () => NO_LIMIT,
     depsOf: VirtualNodes['depsOf'] = () => ({}),
   ) {
     this.rules = rules;

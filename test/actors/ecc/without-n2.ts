@@ -17,7 +17,7 @@ const [GROUP, POSITION] = [1, 0];
 export const ACTING = 1;
 
 /** Returns those of `prefix-0`, `prefix-1`, ... that belong to that partition. */
-export function* keysOfTheDead(prefix: string): Generator<string, never> {
+export function* keysOfFailedNode(prefix: string): Generator<string, never> {
   for (let i = 0; ; i++) {
     const key = `${prefix}-${i}`;
     const { group, position } = partitionOfSlot(slotOf(new TextEncoder().encode(key)), 3, 2);
@@ -26,7 +26,7 @@ export function* keysOfTheDead(prefix: string): Generator<string, never> {
 }
 
 export function keysOf(prefix: string, count: number): string[] {
-  const keys = keysOfTheDead(prefix);
+  const keys = keysOfFailedNode(prefix);
   return Array.from({ length: count }, () => keys.next().value);
 }
 

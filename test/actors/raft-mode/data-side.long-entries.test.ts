@@ -10,7 +10,7 @@ import type { NodeId } from '../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import type { ClusterView } from '../../../src/core/cluster/view.js';
 import type { Entry } from '../../../src/core/raft/types.js';
-import { NO_CAP } from '../../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-cap.js';
 import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
 import { asLongProgram } from '../../../src/core/store/scripts.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
@@ -77,12 +77,12 @@ beforeEach(async () => {
     scheduler,
     workingMemory: new WorkingMemory({ scheduler }),
     wallMs: () => 1_000_000,
-    memoryRules: NO_CAP,
+    memoryRules: NO_LIMIT,
     scripts: new NodeScripts(NULL_LOGGER, watch).engine,
     logger: NULL_LOGGER,
-    submit(requests, onTaken) {
+    submit(requests, onHandled) {
       submitted.push(requests);
-      onTaken();
+      onHandled();
     },
   });
   router.nextIteration = (task) => void turns.push(task);

@@ -10,7 +10,7 @@ import { DcacheError } from '../../../src/base/errors.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import type { Entry } from '../../../src/core/raft/types.js';
 import { encodeWriteBatch } from '../../../src/core/store/log/write-batch.js';
-import { NO_CAP } from '../../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-cap.js';
 import { ALWAYS, FOREVER } from '../../../src/core/store/requests.js';
 import { MapStore } from '../../oracle/map-store.js';
 import { headerAt } from '../../support/batch-header.js';
@@ -37,7 +37,7 @@ class Fixture {
       scheduler: new VirtualScheduler(),
       workingMemory: new WorkingMemory({ scheduler: new VirtualScheduler() }),
       wallMs: () => 0,
-      memoryRules: NO_CAP,
+      memoryRules: NO_LIMIT,
       logger: NULL_LOGGER,
       submit: () => undefined,
     });
@@ -143,7 +143,7 @@ test('two restores in a row end with the later state', async () => {
 test('a snapshot that cannot be written is reported, and the state continues', async () => {
   fixture.files.failure = new DcacheError('DISK_FULL', 'no room');
   fixture.side.onEvents([committed(setEntry(1, 'a', '1')), { type: 'snapshot-due' }]);
-  await waitFor('the failure is told', () => fixture.written.length > 0);
+  await waitFor('the failure is reported', () => fixture.written.length > 0);
   expect(fixture.written).toEqual([undefined]);
   fixture.side.onEvents([committed(setEntry(2, 'a', '2'))]);
   expect(fixture.value('a')).toBe('2');

@@ -15,7 +15,7 @@ import { NO_DICTIONARIES } from '../../../src/core/cluster/dictionaries/dictiona
 import type { ClusterView } from '../../../src/core/cluster/view.js';
 import { ValuePacker } from '../../../src/core/compression/value-packer.js';
 import { decodeWriteBatch } from '../../../src/core/store/log/write-batch.js';
-import { NO_CAP, type MemoryRules } from '../../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT, type MemoryRules } from '../../../src/core/store/reclaim/memory-cap.js';
 import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { Repacking } from '../../../src/core/store/segments/repacking.js';
@@ -77,7 +77,7 @@ beforeEach(() => {
   forwarded = [];
   wallMs = 1_000_000;
   applied = 0;
-  memoryRules = NO_CAP;
+  memoryRules = NO_LIMIT;
   packer = new ValuePacker();
   const rules = { isOn: true, exceptPrefixes: [] };
   const writes = new PackedWrites({ packer, rules, maxBytes: 1_000, metrics: NULL_METRICS });
@@ -280,7 +280,7 @@ describe('a leader', () => {
     expect(await valueNow()).toMatchObject({ value: null });
   });
 
-  test('logs upkeep once, however far the log lags behind, and again when another leader was in between', async () => {
+  test('logs maintenance once, however far the log lags behind, and again when another leader was in between', async () => {
     execute(set('1', { lifetime: { type: 'ttl', ttlMs: 500 } }));
     for (const proposal of (await iteration()).proposals) await commit(proposal);
     execute(set('2', { key: bytes('other') }));

@@ -14,13 +14,13 @@ beforeEach(() => {
 /** Submits `reads` together, and returns the ticket of their read-index request. */
 function ask(nowMs: number, ...reads: PendingRead[]): number {
   for (const read of reads) path.add(read);
-  return path.takeQuestion(nowMs) ?? 0;
+  return path.takeBatch(nowMs) ?? 0;
 }
 
 test('all reads of an iteration share one read index request', () => {
   const reads = [someRead(), someRead()];
   const ticket = ask(0, ...reads);
-  expect(path.takeQuestion(0)).toBeUndefined();
+  expect(path.takeBatch(0)).toBeUndefined();
   path.onReady(ticket, 5, 5);
   expect(answered).toEqual(reads);
 });
@@ -73,7 +73,7 @@ test('an abandoned read is neither requested nor returned', () => {
   const [early, late] = [someRead(), someRead()];
   path.add(early);
   early.done({ type: 'count', keys: 0 });
-  expect(path.takeQuestion(0)).toBeUndefined();
+  expect(path.takeBatch(0)).toBeUndefined();
   ask(0, late);
   late.done({ type: 'count', keys: 0 });
   expect(path.takeUnanswered(1_000)).toEqual([]);

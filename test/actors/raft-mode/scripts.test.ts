@@ -9,7 +9,7 @@ import type { NodeId } from '../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import type { ClusterView } from '../../../src/core/cluster/view.js';
 import { decodeWriteBatch } from '../../../src/core/store/log/write-batch.js';
-import { NO_CAP } from '../../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-cap.js';
 import type { KvReply, KvRequest } from '../../../src/core/store/requests.js';
 import { asLongProgram } from '../../../src/core/store/scripts.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
@@ -69,7 +69,7 @@ beforeEach(() => {
     scheduler,
     workingMemory: new WorkingMemory({ scheduler }),
     wallMs: () => 1_000_000 + clockAheadMs + scheduler.nowMs(),
-    memoryRules: NO_CAP,
+    memoryRules: NO_LIMIT,
     scripts: new NodeScripts(NULL_LOGGER, watch).engine,
     logger: NULL_LOGGER,
     submit: (requests) => {
@@ -391,7 +391,7 @@ describe('expiry', () => {
   }
 
   test('no field expires in the middle of a script', async () => {
-    store.setMemoryRules({ ...NO_CAP, knowsCollections: true, hasSmallRecords: true, hasLargeElements: true });
+    store.setMemoryRules({ ...NO_LIMIT, knowsCollections: true, hasSmallRecords: true, hasLargeElements: true });
     const fields = ['a', 'b'].map((name, i) => ({
       name: Buffer.from(name),
       value: Buffer.from(`${i + 1}`),

@@ -4,7 +4,7 @@ import { type PendingWrite, WritePath } from '../../../src/actors/raft-mode/writ
 import { DcacheError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { decodeWriteBatch } from '../../../src/core/store/log/write-batch.js';
-import { NO_CAP } from '../../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-cap.js';
 import type { KvReply, WriteReply, WriteRequest } from '../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { headerAt } from '../../support/batch-header.js';
@@ -142,7 +142,7 @@ test('writes that a snapshot covers have an unknown outcome, and later ones cont
 });
 
 test('a proposal that only advances the time waits for nothing', () => {
-  const { ticket, data } = path.proposeUpkeep(headerAt(5_000));
+  const { ticket, data } = path.proposeMaintenance(headerAt(5_000));
   expect(decodeWriteBatch(data)).toEqual({ ...headerAt(5_000), writes: [] });
   path.onProposed(ticket, 3, 1);
   path.onApplied(3, 1, []);
@@ -273,7 +273,7 @@ test.each([
   path[method](pendingRequest(request, (result) => (outcome = result)));
   path.add(track().write);
   let store = new SegmentKvStore();
-  store.setMemoryRules({ ...NO_CAP, knowsCollections: true, hasSmallRecords: true, hasLargeElements: true });
+  store.setMemoryRules({ ...NO_LIMIT, knowsCollections: true, hasSmallRecords: true, hasLargeElements: true });
   const logged: string[] = [];
   for (let round = 0; round < 3; round++) {
     for (const { ticket, data } of path.takeProposals(() => headerAt(1_000))) {

@@ -44,7 +44,7 @@ let reads: DegradedReads;
 let jobs: number;
 /** This many jobs fail, as they do when their codec thread dies. */
 let deaths: number;
-let questions: ShardFetcher;
+let fetcher: ShardFetcher;
 let suspects: (readonly string[])[];
 let buffers: ShardBuffers;
 
@@ -95,7 +95,7 @@ function newReads(cacheBytes?: number): DegradedReads {
     notes: new Notes(),
   };
   const memory = unlimitedMemory();
-  questions = new ShardFetcher({
+  fetcher = new ShardFetcher({
     group: 0,
     memory,
     scheduler,
@@ -103,7 +103,7 @@ function newReads(cacheBytes?: number): DegradedReads {
       if (message.type === 'shard-request') asked.push({ to, request: message });
     },
   });
-  questions.onMembers([DATA_HOLDER, PARITY_HOLDER], []);
+  fetcher.onMembers([DATA_HOLDER, PARITY_HOLDER], []);
   const solver = new SegmentSolver({
     group: 0,
     k: 2,
@@ -130,7 +130,7 @@ function newReads(cacheBytes?: number): DegradedReads {
       epoch: 1,
       onStoreChanged: () => undefined,
     },
-    questions,
+    fetcher,
     solver,
     scheduler,
     memory,
@@ -159,7 +159,7 @@ async function answer(node: 2 | 4, change: (shards: Shards) => Shards = (shards)
   for (const { to, request } of [...asked]) {
     if (to !== `n${node}`) continue;
     const { group, requestId, stripe } = request;
-    questions.onReply(incarnationOf(node), {
+    fetcher.onReply(incarnationOf(node), {
       type: 'shard-reply',
       group,
       requestId,
@@ -279,13 +279,13 @@ describe('a rebuild', () => {
   test('ignores nodes that have left the group', async () => {
     const tracked = rebuild(1);
     await scheduler.settle();
-    questions.onMembers([PARITY_HOLDER], []);
+    fetcher.onMembers([PARITY_HOLDER], []);
     await answer(2);
     expect(tracked.outcome).toBeUndefined();
   });
 
   test('asks learners if no member has the shards, and uses what they still have', async () => {
-    questions.onMembers([PARITY_HOLDER], [DATA_HOLDER]);
+    fetcher.onMembers([PARITY_HOLDER], [DATA_HOLDER]);
     const tracked = rebuild(1);
     await scheduler.settle();
     expect(asked.map(({ to }) => to)).toEqual(['n4']);
@@ -349,7 +349,7 @@ describe('when codec threads die with their jobs', () => {
 
 test('few background rebuilds run at a time', async () => {
   let isDone = false;
-  void reads.rebuild(0, [1, 2, 3, 4, 5, 6], 'patient').then(() => (isDone = true));
+  void reads.rebuild(0, [1, 2, 3, 4, 5, 6], 'background').then(() => (isDone = true));
   await scheduler.settle();
   expect(new Set(asked.map(({ request }) => request.stripe)).size).toBe(4);
   await answer(2);
@@ -359,7 +359,7 @@ test('few background rebuilds run at a time', async () => {
 });
 
 test('a request does not wait for what is rebuilt ahead of need, not even for the same segment', async () => {
-  void reads.rebuild(0, [1, 2, 3, 4, 5], 'patient');
+  void reads.rebuild(0, [1, 2, 3, 4, 5], 'background');
   await scheduler.settle();
   const stripes = (): number[] => [...new Set(asked.map(({ request }) => request.stripe))];
   expect(stripes()).toEqual([1, 2, 3, 4]);

@@ -35,7 +35,7 @@ function lossOf(dead: readonly number[], survivors: readonly number[]): ClusterM
       group: 0,
       epoch: 1,
       survivors: survivors.map((number) => incarnationOf(number)),
-      beginners: [],
+      emptyMembers: [],
     },
   ]);
   const incarnations = [1, 2, 3, 4, 5].map((number) => incarnationOf(number, dead.includes(number) ? 2 : 1));
@@ -85,7 +85,7 @@ async function lose(cluster: VirtualNodes, dead: readonly number[], counts: read
 
 const countAt = (left: readonly Written[], at: number): number => left.filter(({ position }) => position === at).length;
 
-test('with one data and one parity holder left, stripes with one unknown are kept, the others given up', async () => {
+test('with one data and one parity holder left, stripes with one unknown are kept, and the others are declared lost', async () => {
   const left = await lose(new VirtualNodes(5), [1, 3, 4], [120, 60, 40]);
   expect(countAt(left, 1)).toBe(60);
   // The first stripes hold segments of both lost positions. Beyond the end of the shorter position there is only one
@@ -95,7 +95,7 @@ test('with one data and one parity holder left, stripes with one unknown are kep
   expect(countAt(left, 2)).toBeLessThan(20);
 });
 
-test('with both parity holders left, stripes with two unknowns are kept, those with three given up', async () => {
+test('with both parity holders left, stripes with two unknowns are kept, and those with three are declared lost', async () => {
   const left = await lose(new VirtualNodes(5), [1, 2, 3], [120, 120, 40]);
   expect(countAt(left, 0)).toBeGreaterThan(60);
   expect(countAt(left, 0)).toBeLessThan(120);
@@ -116,7 +116,7 @@ test('if another survivor dies during the sweep, only what remains decodable is 
   await cluster.scheduler.advance(1_500);
   cluster.kill(4);
   const second = applyAll(first, [
-    { type: 'accept-loss', group: 0, epoch: 2, survivors: [incarnationOf(5)], beginners: [] },
+    { type: 'accept-loss', group: 0, epoch: 2, survivors: [incarnationOf(5)], emptyMembers: [] },
   ]);
   // n4 keeps its positions in the other groups, which are empty.
   await cluster.revive(4, 7, second);

@@ -36,7 +36,7 @@ async function end(name: string): Promise<void> {
 }
 
 test('four background and sixteen urgent rebuilds run at a time, in order of arrival', async () => {
-  for (let i = 0; i < 6; i++) run(`p${i}`, 'patient');
+  for (let i = 0; i < 6; i++) run(`p${i}`, 'background');
   for (let i = 0; i < 18; i++) run(`u${i}`, 'urgent');
   await settle();
   const urgent = Array.from({ length: 16 }, (_, i) => `u${i}`);
@@ -59,8 +59,8 @@ test('no more run at a time than there is memory for, all of their buffers toget
 
 test('while memory is short they run one by one, the urgent first', async () => {
   hasSpace = false;
-  run('p0', 'patient');
-  run('p1', 'patient');
+  run('p0', 'background');
+  run('p1', 'background');
   run('u0', 'urgent');
   await settle();
   expect(begun).toEqual(['p0']);
@@ -70,9 +70,9 @@ test('while memory is short they run one by one, the urgent first', async () => 
 });
 
 test('a background rebuild becomes urgent when a request waits for it', async () => {
-  for (let i = 0; i < 4; i++) run(`p${i}`, 'patient');
-  run('p4', 'patient');
-  const { prioritize } = run('p5', 'patient');
+  for (let i = 0; i < 4; i++) run(`p${i}`, 'background');
+  run('p4', 'background');
+  const { prioritize } = run('p5', 'background');
   await settle();
   prioritize();
   await settle();
@@ -80,19 +80,19 @@ test('a background rebuild becomes urgent when a request waits for it', async ()
 });
 
 test('prioritizing a running rebuild changes nothing', async () => {
-  const { prioritize, done } = run('p0', 'patient');
+  const { prioritize, done } = run('p0', 'background');
   await settle();
   prioritize();
   await end('p0');
   await done;
-  for (let i = 1; i <= 5; i++) run(`p${i}`, 'patient');
+  for (let i = 1; i <= 5; i++) run(`p${i}`, 'background');
   await settle();
   expect(begun).toEqual(['p0', 'p1', 'p2', 'p3', 'p4']);
 });
 
 test('a failed rebuild rejects, and frees its slot', async () => {
-  const failing = run('p0', 'patient');
-  for (let i = 1; i <= 4; i++) run(`p${i}`, 'patient');
+  const failing = run('p0', 'background');
+  for (let i = 1; i <= 4; i++) run(`p${i}`, 'background');
   await settle();
   ends.get('p0')?.(new Error('no rebuild'));
   await expect(failing.done).rejects.toThrow('no rebuild');

@@ -75,7 +75,7 @@ function shards(): Shard[] {
 /** Returns a function that checks whether the shard has its original bytes. */
 function flip(shard: Shard | undefined, bit: number): () => boolean {
   const memory = shard?.bytes();
-  if (memory === undefined) throw new Error('the shard is there');
+  if (memory === undefined) throw new Error('the shard exists');
   const before = memory.slice();
   const at = (bit >>> 3) % memory.length;
   memory[at] = (memory[at] ?? 0) ^ (1 << (bit & 7));

@@ -45,7 +45,7 @@ test.each<[string, string, number, Partial<StagedCost>]>([
     { runs: 12 },
   ],
   ['reads a string in parts', `return r('GET', 'blob') == string.rep('abc', 500000)`, 1, { runs: 3 }],
-  ['would loop for ever on a wrong guess', `while r('EXISTS', 'tag') == 0 do end return 1`, 1, { runs: 2 }],
+  ['would loop forever on a wrong guess', `while r('EXISTS', 'tag') == 0 do end return 1`, 1, { runs: 2 }],
 ])('a script that %s has a bounded cost', async (_name, text, result, limits) => {
   expect((await cache.plan(text, PIECE_SIZES)).reply).toBe(`:${result}\r\n`);
   for (const name of ['runs', 'fetches', 'fetchedBytes'] as const)

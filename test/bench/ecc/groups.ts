@@ -11,20 +11,20 @@ export interface GroupsPlan {
    * A new cluster has as many groups as suit its memory limits (cluster/map/map-planner.ts). The first limit is the
    * baseline.
    */
-  readonly capsMib: readonly number[];
+  readonly limitsMib: readonly number[];
 }
 
 export interface GroupsRow extends Held {
-  readonly capMib: number;
+  readonly limitMib: number;
   readonly entries: number;
 }
 
 export async function measureGroups(plan: GroupsPlan, print: (line: string) => void): Promise<GroupsRow[]> {
-  const { code, size, entries, capsMib } = plan;
+  const { code, size, entries, limitsMib } = plan;
   const rows: GroupsRow[] = [];
-  for (const capMib of capsMib) {
-    const held = await heldBy(eccShape(code), size, [entries], print, { 'max-memory': `${capMib}mb` });
-    rows.push(...held.map((row) => ({ ...row, capMib, entries })));
+  for (const limitMib of limitsMib) {
+    const held = await heldBy(eccShape(code), size, [entries], print, { 'max-memory': `${limitMib}mb` });
+    rows.push(...held.map((row) => ({ ...row, limitMib, entries })));
   }
   return rows;
 }

@@ -86,7 +86,7 @@ async function restartAll(
   client: DcacheClient<Buffer>,
   notify: (phase: Phase, sample: Sample) => void,
 ): Promise<void> {
-  await untilWhole(cluster);
+  await untilFullyRedundant(cluster);
   const lanes = Array.from({ length: LANES }, (_, lane) => {
     const at = (n: number): number => (n * 7919 + lane * 1009) % KEYS;
     const isWriter = lane % 2 === 0;
@@ -120,7 +120,7 @@ async function restartAll(
     });
     await measured('coming back', async () => {
       await cluster.start(nodeId);
-      await untilWhole(cluster);
+      await untilFullyRedundant(cluster);
     });
   }
   notify('rolling restart', {
@@ -131,7 +131,7 @@ async function restartAll(
   await Promise.all(lanes.map((lane) => lane.stop()));
 }
 
-function untilWhole(cluster: ProcessCluster): Promise<boolean | undefined> {
+function untilFullyRedundant(cluster: ProcessCluster): Promise<boolean | undefined> {
   const [asked = ''] = cluster.founders;
   return cluster.until(
     'all nodes have all that they should',

@@ -120,7 +120,7 @@ async function settled(cluster: ProcessCluster, client: DcacheClient<Buffer>, en
     last = bytes;
     if (same >= SETTLED_POLLS || performance.now() > deadline) {
       const count = await client.count();
-      if (count !== entries || up !== nodes.length) throw new Error(`${count} of ${entries} entries are there`);
+      if (count !== entries || up !== nodes.length) throw new Error(`${count} of ${entries} entries are stored`);
       const bytesFor: Record<string, number> = {};
       for (const node of nodes) {
         for (const [what, part] of Object.entries(node.bytesFor)) bytesFor[what] = (bytesFor[what] ?? 0) + part;

@@ -115,7 +115,7 @@ interface Choice {
 
 /** Chooses a node to kill, and two keys of one partition in which it has that role. */
 async function choose(cluster: ProcessCluster, victim: Victim): Promise<Choice> {
-  const report = await cluster.until('the cluster is whole', async () => {
+  const report = await cluster.until('the cluster is fully redundant', async () => {
     const seen = await cluster.status('n1');
     return isFullyRedundant(seen) && seen;
   });

@@ -15,7 +15,7 @@ const WRITERS = 32;
 
 export interface CapacityPlan {
   readonly shape: ClusterShape;
-  readonly capMib: number;
+  readonly limitMib: number;
   readonly added: number;
 }
 
@@ -30,10 +30,10 @@ export interface Taken {
 
 /** The capacity before and after growing. */
 export async function measureCapacity(
-  { shape, capMib, added }: CapacityPlan,
+  { shape, limitMib, added }: CapacityPlan,
   print: (line: string) => void,
 ): Promise<readonly [Taken, Taken]> {
-  const cluster = await ProcessCluster.start(shape, { 'max-memory': `${capMib}mb`, eviction: 'noeviction' });
+  const cluster = await ProcessCluster.start(shape, { 'max-memory': `${limitMib}mb`, eviction: 'noeviction' });
   // Every key has one writer, so that a write may be sent again.
   const options = { codec: bufferCodec, timeoutMs: 60_000, retryUnknownWrites: true };
   const client = new DcacheClient({ endpoints: cluster.endpoints, ...options });
@@ -47,14 +47,14 @@ export async function measureCapacity(
     return { nodes: report.nodes.length, groups: report.map?.groups.length ?? 0, bytes, seconds, report };
   };
   try {
-    print(`${shape.nodes} nodes of ${capMib} MiB are filled`);
+    print(`${shape.nodes} nodes of ${limitMib} MiB are filled`);
     const before = await fill();
     print(`${added} more are added`);
     const { moves, movingSeconds } = await growBy(cluster, added, () => undefined);
-    print(`${moves} places have moved in ${movingSeconds.toFixed(0)} s; filling goes on`);
+    print(`${moves} positions have moved in ${movingSeconds.toFixed(0)} s; filling continues`);
     const after = await fill();
     const count = await client.count();
-    if (count !== entries.taken) throw new Error(`${count} of ${entries.taken} entries are there`);
+    if (count !== entries.taken) throw new Error(`${count} of ${entries.taken} entries are stored`);
     return [before, after];
   } finally {
     await client.close();

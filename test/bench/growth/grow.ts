@@ -39,7 +39,7 @@ async function untilAtRest(cluster: ProcessCluster, added: readonly string[], be
   const startedAtMs = performance.now();
   let [last, moves, movedAtMs, changedAtMs] = [before, 0, startedAtMs, startedAtMs];
   return cluster.until(
-    `${added.join(', ')} have their places`,
+    `${added.join(', ')} have their positions`,
     async () => {
       await sleep(CHECK_INTERVAL_MS);
       const map = await fetchMap(cluster.planOf('n1').client, ASK_TIMEOUT_MS);

@@ -64,7 +64,7 @@ export class SimulatedCluster {
       code,
       leadsSinceMs: 0,
       term: 1,
-      patience: 1,
+      timeoutFactor: 1,
       lossPolicy: 'wait',
       groupsPerNode: 1,
       replaceAfterMs: 0,

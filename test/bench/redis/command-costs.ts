@@ -3,7 +3,7 @@ import { Redis } from 'ioredis';
 import { Prng } from '../../../src/base/prng.js';
 import { cpuSecondsOf } from '../../../src/bench/measure/proc.js';
 import { median } from '../../../src/bench/measure/statistics.js';
-import { UNHURRIED } from '../../kv-conformance/processes.js';
+import { RELAXED_TIMEOUTS } from '../../kv-conformance/processes.js';
 import { ProcessCluster } from '../../support/process-cluster.js';
 import { eccShape, RS_2_1 } from '../ecc/shapes.js';
 
@@ -40,7 +40,7 @@ async function fill(client: Redis): Promise<void> {
 
 /** @param depth The number of commands that each connection has in flight. */
 export async function costsInCluster(rounds: number, depth: number): Promise<Record<string, Record<string, number>>> {
-  const cluster = await ProcessCluster.start(eccShape(RS_2_1), UNHURRIED.ecc);
+  const cluster = await ProcessCluster.start(eccShape(RS_2_1), RELAXED_TIMEOUTS.ecc);
   const addresses = cluster.founders.map((id) => `redis://${cluster.planOf(id).redis}`);
   const clients = Array.from({ length: CONNECTIONS }, (_, i) => new Redis(addresses[i % addresses.length] ?? ''));
   const samples = new Map(Object.keys(COMMANDS).map((name) => [name, [] as number[]]));

@@ -117,7 +117,7 @@ export class Lane {
   }
 
   private onReply(type: number, value: number): void {
-    if (this.missingReplies === 0) throw new Error('a reply that nobody has asked for');
+    if (this.missingReplies === 0) throw new Error('an unsolicited reply');
     const isOfWait = this.repliesEach === 2 && this.missingReplies % 2 === 1;
     if (!this.isRight(type, value, isOfWait)) this.fault = this.describe(type, value, isOfWait);
     this.missingReplies--;

@@ -19,7 +19,7 @@ test('memory is compared with memory, and not with the files of etcd', () => {
   expect(rows.map((row) => row[bytes])).toEqual(['0.25', 'on disk']);
 });
 
-test('resident memory stands beside the data held, and is compared only where that is fair and known', () => {
+test('resident memory is shown beside the data, and is compared only where that is fair and known', () => {
   const after = (name: ComparedSystem['system'], residentBytes: number | null): ComparedSystem => ({
     ...system(name, 1),
     memoryAfter: { heldBytes: 100, residentBytes },

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { createServer, type AddressInfo, type Server } from 'node:net';
 import { createServer as createTlsServer } from 'node:tls';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { checkCertificate, checkOwnCertificate, shownBy } from '../../../src/cli/doctor/certificate-checks.js';
+import { checkCertificate, checkOwnCertificate, fetchCertificate } from '../../../src/cli/doctor/certificate-checks.js';
 import type { Finding } from '../../../src/cli/doctor/finding.js';
 import { TestAuthority, type Wanted } from '../../support/certificates.js';
 
@@ -29,7 +29,7 @@ async function listening(server: Server): Promise<string> {
 async function found(wanted: Wanted, trusted = authority): Promise<Finding> {
   const { cert, key } = await authority.sign('n1', { hosts: ['127.0.0.1'], isNode: true, ...wanted });
   const address = await listening(createTlsServer({ cert, key }));
-  const shown = await shownBy(address, { ca: trusted.caText }, 10_000);
+  const shown = await fetchCertificate(address, { ca: trusted.caText }, 10_000);
   if (shown === undefined) throw new Error('the node shows nothing');
   return checkCertificate('n1', '127.0.0.1', shown, Date.now());
 }
@@ -60,7 +60,7 @@ describe('the certificate of a node', () => {
 
   test('is not asked for where there is no TLS', async () => {
     const address = await listening(createServer((socket) => socket.destroy()));
-    expect(await shownBy(address, {}, 10_000)).toBeUndefined();
+    expect(await fetchCertificate(address, {}, 10_000)).toBeUndefined();
   });
 });
 

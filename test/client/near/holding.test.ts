@@ -167,10 +167,10 @@ test('held keys count as read, and a full table promises nothing and revokes the
   rules.pairsLeft = 1;
   read('a', 'b');
   const touched: number[] = [];
-  holds.upkeep((tag) => touched.push(tag));
+  holds.maintenance((tag) => touched.push(tag));
   expect([isNear('a'), isNear('b')]).toEqual([true, false]);
   await scheduler.advance(1_000);
-  holds.upkeep((tag) => touched.push(tag));
+  holds.maintenance((tag) => touched.push(tag));
   read('b');
   expect([isNear('a'), isNear('b'), touched]).toEqual([false, true, [tagOf(Buffer.from('a'))]]);
 });

@@ -33,7 +33,7 @@ export function describeFormat<T>(name: string, { some, encode, decode }: Format
       );
     });
 
-    test('is refused when it was cut short or goes on', () => {
+    test('is refused when it is truncated or has trailing bytes', () => {
       fc.assert(
         fc.property(some, (value) => {
           const bytes = encode(value);

@@ -219,7 +219,7 @@ export class LeaseSimulation {
       groupsPerNode: 1,
       replaceAfterMs: 0,
       leadsSinceMs: this.nowMs,
-      patience: 1,
+      timeoutFactor: 1,
       term: ++this.terms,
       members: () => [],
       clusterVersion: () => 1,
@@ -258,7 +258,7 @@ export class LeaseSimulation {
   /** Checks I4(c) at the moment when the removal takes effect. */
   private checkRemoval(before: ClusterMap, command: Extract<MapCommand, { type: 'remove' }>): void {
     const group = before.groups[command.group];
-    assert(group !== undefined, 'the group is there');
+    assert(group !== undefined, 'the group exists');
     if (primaryRoles(group, before.k, command.member) === 0) return;
     this.tally.primariesOut++;
     const process = this.processes.find(({ member }) => sameMember(member, command.member));
@@ -267,7 +267,7 @@ export class LeaseSimulation {
     const hasLetGo = process.letGo.get(group.id) === group.epoch;
     assert(
       hasLetGo || !process.holdsLeaseFor(group.id, this.nowMs),
-      'a primary that is taken out has let go or holds no lease',
+      'a primary that is removed has stepped down or holds no lease',
     );
   }
 
@@ -279,7 +279,7 @@ export class LeaseSimulation {
     const acting = this.processes.find(({ member }) => member.nodeId === primaryOf(group, position)?.nodeId);
     if (acting === undefined || !sameMember(acting.member, primaryOf(group, position) ?? acting.member)) return;
     const hasLetGo = acting.letGo.get(group.id) === group.epoch || acting.map.groups[group.id]?.epoch !== group.epoch;
-    assert(hasLetGo, 'who acts for a holder has let go when the holder comes in sync');
+    assert(hasLetGo, 'an acting primary has stepped down when the holder comes in sync');
     this.tally.handedBack++;
   }
 

@@ -121,11 +121,11 @@ function loss(group: Group, k: number, { place, incarnation }: Step): MapCommand
   const survivors = inSync.filter((_, i) => (i + place) % inSync.length < neededMembers(group, k) - 1);
   const names = survivors.map(({ nodeId }) => nodeId);
   const knows = names.some((nodeId) => holders.indexOf(nodeId) >= k);
-  const beginners = holders
+  const emptyMembers = holders
     .slice(0, k)
     .filter((nodeId) => !knows && !names.includes(nodeId))
     .map((nodeId) => incarnationOf(Number(nodeId.slice(1)), incarnation));
-  return { type: 'accept-loss', group: id, epoch, survivors, beginners };
+  return { type: 'accept-loss', group: id, epoch, survivors, emptyMembers };
 }
 
 function expectSound(group: Group, k: number): void {

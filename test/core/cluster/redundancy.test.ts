@@ -43,7 +43,7 @@ describe('a cluster is fully redundant', () => {
     ['one is down', cluster(MAP, { 2: { up: false, ecc: undefined } })],
     ['one does not serve', cluster(undefined, { 2: { notServing: 'it starts' } })],
     ['one does not vote', cluster(undefined, { 3: { role: 'learner' } })],
-    ['a process life that the map has is over', cluster(MAP, { 3: { ecc: { incarnation: 7 } } })],
+    ['an incarnation in the map has ended', cluster(MAP, { 3: { ecc: { incarnation: 7 } } })],
     [
       'one is out of a group',
       cluster(applyAll(MAP, [{ type: 'remove', group: 0, epoch: 1, member: incarnationOf(3) }])),

@@ -140,7 +140,7 @@ export class Chaos {
   private onRead(index: number, context: Uint8Array): void {
     const name = Buffer.from(context).toString();
     const floor = this.readFloor.get(name);
-    if (floor === undefined) throw new Error(`nobody asked for read ${name}`);
+    if (floor === undefined) throw new Error(`read ${name} was never requested`);
     if (index < floor) throw new Error(`read ${name} may miss what was applied at ${floor}`);
     this.readsAnswered++;
   }

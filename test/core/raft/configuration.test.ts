@@ -108,7 +108,7 @@ describe('a configuration from outside', () => {
   it.each([
     ['ids out of order', { voters: [2, 1] }],
     ['an id twice', { voters: [1, 1] }],
-    ['an id that is none', { voters: [0] }],
+    ['an invalid id', { voters: [0] }],
     ['a voter that is a learner', { learners: [1] }],
     ['an outgoing voter that is a learner', { votersOutgoing: [4] }],
     ['a learner-to-be that is not going out', { votersOutgoing: [1], learnersNext: [5] }],

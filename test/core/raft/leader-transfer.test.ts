@@ -68,7 +68,7 @@ describe('a transfer of leadership', () => {
   });
 
   it.each([
-    ['nobody in the group', 9],
+    ['a node outside the group', 9],
     ['a learner', 4],
   ])('to %s is refused', (_, id) => {
     const leader = new TestNode(1, { voters: [1, 2, 3], learners: [4] }).becomeLeader();

@@ -14,7 +14,7 @@ describe.each(Object.entries<fc.Arbitrary<PeerMessage>>(PEER_MESSAGES))('%s', (_
     );
   });
 
-  test('a message that was cut short, or goes on, is refused', () => {
+  test('a truncated message, or one with trailing bytes, is refused', () => {
     fc.assert(
       fc.property(someMessage, (message) => {
         const bytes = encodePeerMessage(message);

@@ -48,7 +48,7 @@ describe('a message', () => {
     ],
     ['with an empty snapshot', 'malformed', snapshot(0, 1)],
     ['with a snapshot from the future', 'malformed', snapshot(1, 3)],
-    ['with a group of nobody', 'malformed', snapshot(1, 1, EMPTY_CONF_STATE)],
+    ['with an empty group', 'malformed', snapshot(1, 1, EMPTY_CONF_STATE)],
     ['with a group that breaks the rules', 'malformed', snapshot(1, 1, { ...alone, learners: [1] })],
     ['that proposes nothing', 'malformed', { type: 'propose', to: 1, from: 2, term: 0, proposals: [] }],
     [
@@ -57,7 +57,7 @@ describe('a message', () => {
       { type: 'propose', to: 1, from: 2, term: 1, proposals: [{ type: 'normal', data: new Uint8Array() }] },
     ],
     [
-      'that answers, from nobody in the group',
+      'that answers, from a node outside the group',
       'unknown-peer',
       { type: 'vote-response', to: 1, from: 9, term: 1, rejected: false },
     ],

@@ -8,7 +8,7 @@ const MAX_DELIVERIES = 100_000;
 export class Network {
   readonly nodes: ReadonlyMap<number, TestNode>;
   private queue: PeerMessage[] = [];
-  private readonly cutWires = new Set<string>();
+  private readonly cutLinks = new Set<string>();
   private dropped: (message: PeerMessage) => boolean = () => false;
 
   constructor(nodes: readonly TestNode[]) {
@@ -33,7 +33,7 @@ export class Network {
 
   /** Cuts both directions. */
   cut(a: number, b: number): void {
-    this.cutWires.add(`${a}>${b}`).add(`${b}>${a}`);
+    this.cutLinks.add(`${a}>${b}`).add(`${b}>${a}`);
   }
 
   isolate(id: number): void {
@@ -45,7 +45,7 @@ export class Network {
   }
 
   heal(): void {
-    this.cutWires.clear();
+    this.cutLinks.clear();
     this.dropped = () => false;
   }
 
@@ -57,13 +57,13 @@ export class Network {
       if (!message) return;
       this.nodes.get(message.to)?.raw.step(message);
     }
-    throw new Error('the group does not come to rest');
+    throw new Error('the group does not quiesce');
   }
 
   private collect(): void {
     for (const node of this.nodes.values()) {
       for (const message of node.settle()) {
-        const lost = this.cutWires.has(`${message.from}>${message.to}`) || this.dropped(message);
+        const lost = this.cutLinks.has(`${message.from}>${message.to}`) || this.dropped(message);
         if (!lost) this.queue.push(message);
       }
     }

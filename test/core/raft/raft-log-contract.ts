@@ -83,7 +83,7 @@ export function describeRaftLog(name: string, newDisk: () => LogDisk): void {
         expect(it.identity()).toBeUndefined();
       }));
 
-    test('what one batch holds is there after it', async () => {
+    test('everything in a batch is stored after it', async () => {
       const hardState = { term: 2, vote: 3, commit: 1 };
       const entries: Entry[] = [
         { ...entry(1, 1), type: 'conf-change' },
@@ -98,7 +98,7 @@ export function describeRaftLog(name: string, newDisk: () => LogDisk): void {
       });
     });
 
-    test('a vote alone is there after it', async () => {
+    test('a vote alone is stored after it', async () => {
       log.append(batch({ hardState: { term: 1, vote: 0, commit: 0 } }));
       log.append(batch({ hardState: { term: 1, vote: 2, commit: 0 } }));
       await durably((it) => expect(it.initialState().hardState).toEqual({ term: 1, vote: 2, commit: 0 }));
@@ -171,7 +171,7 @@ export function describeRaftLog(name: string, newDisk: () => LogDisk): void {
         expect(all(it)).toEqual(plain(entriesOf(11, 13, 4)));
         expect(it.initialState().confState.voters).toEqual([2, 5]);
         const stored = it.snapshot();
-        if (stored === 'unavailable') throw new Error('the snapshot is there');
+        if (stored === 'unavailable') throw new Error('the snapshot exists');
         expect([stored.metadata, [...stored.data]]).toEqual([snapshot.metadata, [...snapshot.data]]);
       });
     });

@@ -49,5 +49,5 @@ test('a late vote that the election did not need leaves the timeout unchanged', 
   const leader = new TestNode(1, { ...OPTIONS, checkQuorum: false }).becomeLeader();
   leader.tick(3 * ELECTION_TICKS);
   leader.receive({ type: 'vote-response', from: 3, term: leader.term, rejected: false });
-  expect(leader.raw.patience).toBe(1);
+  expect(leader.raw.timeoutFactor).toBe(1);
 });

@@ -26,7 +26,7 @@ describe('in ecc mode a node', () => {
     ]);
   });
 
-  test('that does not answer is down, one that was taken out for good is removed', () => {
+  test('that does not answer is down, and one that was removed permanently is shown as removed', () => {
     expect(n3(clusterOf(MAP, { 3: DOWN }))).toMatchObject({ stage: 'down', done: 0, total: 3, fraction: 0 });
     const cluster = clusterOf(MAP);
     const rest = { ...cluster, nodes: cluster.nodes.slice(0, 2) };

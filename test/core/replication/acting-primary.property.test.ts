@@ -138,8 +138,8 @@ it.each(['noeviction', 'lru', 'ttl'] as const)(
           // The fragments of an expired value are not fetched, so the primary does not know whether it is complete.
           expect(found === 'expired' ? ['expired', 'miss'] : [found]).toContain(other.store.lookUp(key, store.clockMs));
           if (found === 'hit') expect(toHex(other.store.entry.value())).toBe(toHex(store.entry.value()));
-          const isThere = witness.find(witness.hash.keyTag(key, 0, key.length), key, 0, key.length) !== 0;
-          if (found !== 'miss' || !isThere) continue;
+          const exists = witness.find(witness.hash.keyTag(key, 0, key.length), key, 0, key.length) !== 0;
+          if (found !== 'miss' || !exists) continue;
           broken++;
           // A value with an evicted fragment is missing, and cannot be deleted.
           expect(other.store.delete(key, other.store.clockMs)).toBe(false);

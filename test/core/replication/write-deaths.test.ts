@@ -84,7 +84,7 @@ describe.each(SCENES)('while a partition is written to, $what may die between an
       try {
         found = play(scene, at);
       } catch (error) {
-        throw new Error(`death at turn ${at}`, { cause: error });
+        throw new Error(`crash at step ${at}`, { cause: error });
       }
       if (found === undefined) break;
       for (const each of found) met.add(each);

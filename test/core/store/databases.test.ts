@@ -14,7 +14,7 @@ import { bytes } from './store-fixture.js';
 
 const ALL = Array.from({ length: DATABASES }, (_, database) => database);
 const SPREAD = ALL.slice(0, 8);
-const TOGETHER = ALL.slice(8);
+const SINGLE_SLOT = ALL.slice(8);
 const NAMES = ['a', 'session:42', '{cart:7}items', '}{', '{}', 'ÿÛ'].map(bytes);
 
 test('a key is identified by its name and database, and by its name alone in database 0', () => {
@@ -47,8 +47,8 @@ describe('the slot of a key', () => {
   });
 
   test('is fixed for each of the databases 8 to 15, each in a different eighth of the slots', () => {
-    const slots = TOGETHER.map((database) => new Set(NAMES.map((name) => slotOf(keyIn(database, name)))));
-    expect(slots.map(({ size }) => size)).toEqual(TOGETHER.map(() => 1));
+    const slots = SINGLE_SLOT.map((database) => new Set(NAMES.map((name) => slotOf(keyIn(database, name)))));
+    expect(slots.map(({ size }) => size)).toEqual(SINGLE_SLOT.map(() => 1));
     expect(new Set(slots.map(([slot = 0]) => partitionNumber(slot, 8))).size).toBe(8);
   });
 });

@@ -73,9 +73,9 @@ export class Replicas {
       }
       expect(store.read({ type: 'count' }, 0)).toEqual(other.read({ type: 'count' }, 0));
       expect(store.timeMs).toBe(other.timeMs);
-      if (plain !== undefined && plain.upkeepDueMs < Infinity)
-        expect(store.isUpkeepDueAt(plain.upkeepDueMs)).toBe(true);
-      if (plain !== undefined) expect(store.upkeepDueMs).toBeLessThanOrEqual(plain.upkeepDueMs);
+      if (plain !== undefined && plain.maintenanceDueMs < Infinity)
+        expect(store.isMaintenanceDueAt(plain.maintenanceDueMs)).toBe(true);
+      if (plain !== undefined) expect(store.maintenanceDueMs).toBeLessThanOrEqual(plain.maintenanceDueMs);
     }
     expect(this.late.stateHash()).toBe(this.first.stateHash());
   }

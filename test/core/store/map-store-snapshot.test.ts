@@ -29,7 +29,7 @@ test('a restored store equals the captured one, however the bytes are chunked', 
       restore.finish();
       expect(restored.stateHash()).toBe(store.stateHash());
       expect(restored.stats()).toEqual(store.stats());
-      expect(restored.upkeepDueMs).toBe(store.upkeepDueMs);
+      expect(restored.maintenanceDueMs).toBe(store.maintenanceDueMs);
     }),
   );
 });

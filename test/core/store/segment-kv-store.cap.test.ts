@@ -117,7 +117,7 @@ describe('the memory limit', () => {
     for (let i = 0; i < 2_000; i++) put(store, `key ${i}`, patterned(1_000, i));
     store.setMemoryRules({ maxBytes: CAP, policy: 'lru' });
     let steps = 0;
-    while (store.upkeepDueMs <= store.timeMs && steps < 1_000) {
+    while (store.maintenanceDueMs <= store.timeMs && steps < 1_000) {
       store.advanceTime(store.timeMs);
       steps++;
     }

@@ -2,7 +2,7 @@
  * Tests the guarantees of the Raft mode store beyond those of the Map store (segment-kv-store.property.test.ts):
  * bounded work and memory.
  */
-import { type MemoryRules, NO_CAP } from '../../../src/core/store/reclaim/memory-cap.js';
+import { type MemoryRules, NO_LIMIT } from '../../../src/core/store/reclaim/memory-cap.js';
 import { describe, expect, test } from 'vitest';
 import { bytesEqual, concatBytes, EMPTY_BYTES } from '../../../src/base/bytes.js';
 import { LIMITS } from '../../../src/base/limits.js';
@@ -21,9 +21,9 @@ describe('expiry', () => {
       for (let i = 0; i < 5_000; i += 2) set(each, `key ${i}`, bytes('w'), 1_000 + i);
     }
     let calls = 0;
-    while (store.upkeepDueMs < Infinity) {
-      const due = store.upkeepDueMs;
-      expect(due).toBeLessThanOrEqual(plain.upkeepDueMs);
+    while (store.maintenanceDueMs < Infinity) {
+      const due = store.maintenanceDueMs;
+      expect(due).toBeLessThanOrEqual(plain.maintenanceDueMs);
       store.advanceTime(due);
       plain.advanceTime(due);
       calls++;
@@ -42,7 +42,7 @@ describe('expiry', () => {
       expect(store.read({ type: 'get', key: bytes(`key ${i}`) }, 20)).toMatchObject({ value: null });
     }
     let calls = 0;
-    while (store.upkeepDueMs <= 20 && calls < 100) {
+    while (store.maintenanceDueMs <= 20 && calls < 100) {
       store.advanceTime(20);
       calls++;
     }
@@ -59,7 +59,7 @@ describe('cleaning of a small store', () => {
     const { liveBytes, writtenBytes } = store.segmentStore.partition.table;
     return liveBytes / writtenBytes;
   }
-  const VERSION_8 = { ...NO_CAP, knowsCollections: true, hasSmallRecords: true } as const;
+  const VERSION_8 = { ...NO_LIMIT, knowsCollections: true, hasSmallRecords: true } as const;
   const VERSION_9 = { ...VERSION_8, hasLargeElements: true } as const;
 
   test('tolerates as many dead bytes as live ones', () => {
@@ -121,7 +121,7 @@ describe('memory', () => {
     return store;
   };
 
-  /** What is idle in the pool is there for the next values (slab-pool.ts). */
+  /** Excludes idle regions, which the pool keeps for reuse (slab-pool.ts). */
   const inUse = (store: SegmentKvStore): number => store.stats().bytes - store.stats().bytesFor.idle;
 
   test('is released by a flush, or with the snapshot that holds it', () => {

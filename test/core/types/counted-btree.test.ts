@@ -74,9 +74,9 @@ test('sorted elements are found by value', () => {
         const place = plain.filter((other) => Buffer.compare(other, element) < 0).length;
         run(fields, options, (ordered) => {
           expect(ordered.rankOf(element)).toBe(place);
-          const isThere = plain[place]?.equals(element) === true;
-          if (isThere && isGoing) ordered.delete(element);
-          if (!isThere && !isGoing) ordered.insert(place, element);
+          const exists = plain[place]?.equals(element) === true;
+          if (exists && isGoing) ordered.delete(element);
+          if (!exists && !isGoing) ordered.insert(place, element);
         });
         plain = plain.filter((other) => !other.equals(element) || !isGoing);
         if (!isGoing && !plain.some((other) => other.equals(element)))

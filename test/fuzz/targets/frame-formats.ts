@@ -37,8 +37,8 @@ import {
   type Answer,
   answersIn as channelAnswersIn,
   Batch,
-  type Question,
-  questionsIn,
+  type PubSubRequest,
+  decodeRequests,
 } from '../../../src/net/protocols/pubsub/questions.js';
 import { decodeFrame, encodeFrame } from '../../../src/platform/disk/lmdb/journal-frame.js';
 import { encodeEntry, entryKey } from '../../../src/platform/disk/lmdb/records.js';
@@ -74,16 +74,16 @@ const someRefusal = fc.string({ maxLength: 60 }).map((message) => refusalFrame({
 
 const someName = fc.uint8Array({ maxLength: 20 });
 const someSubject = fc.constantFrom('channel' as const, 'pattern' as const, 'shard' as const);
-const someQuestion: fc.Arbitrary<Question> = fc.oneof(
+const somePubSubRequest: fc.Arbitrary<PubSubRequest> = fc.oneof(
   fc.record({ type: fc.constant('publish' as const), isSharded: fc.boolean(), channel: someName, data: someName }),
   fc.record({ type: fc.constant('count' as const), subject: someSubject, names: fc.array(someName, { maxLength: 4 }) }),
   fc.record({ type: fc.constant('names' as const), subject: someSubject }),
   fc.record({ type: fc.constant('hear' as const), address: fc.string() }),
 );
 
-function questionFrame(questions: readonly Question[]): Uint8Array {
+function questionFrame(questions: readonly PubSubRequest[]): Uint8Array {
   const batch = new Batch('requests');
-  questions.forEach((question, i) => batch.addQuestion(i + 1, question));
+  questions.forEach((question, i) => batch.addRequest(i + 1, question));
   return batch.take();
 }
 
@@ -261,11 +261,13 @@ export const FRAME_TARGETS: readonly Target[] = [
   {
     name: 'questions about channels',
     group: 'frames',
-    specimens: fc.array(someQuestion, { minLength: 1, maxLength: 4 }).map((asked) => payloadOf(questionFrame(asked))),
+    specimens: fc
+      .array(somePubSubRequest, { minLength: 1, maxLength: 4 })
+      .map((asked) => payloadOf(questionFrame(asked))),
     read: (payload) => {
-      const questions = questionsIn(payload).map(([, question]) => question);
+      const questions = decodeRequests(payload).map(([, question]) => question);
       assert.deepEqual(
-        questionsIn(payloadOf(questionFrame(questions))).map(([, question]) => question),
+        decodeRequests(payloadOf(questionFrame(questions))).map(([, question]) => question),
         questions,
       );
     },

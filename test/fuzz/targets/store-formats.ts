@@ -255,7 +255,7 @@ export const STORE_TARGETS: readonly Target[] = [
     group: 'store',
     specimens: fc.constant(finishFrame(new ByteWriter().skip(FRAME_HEAD_BYTES).raw(someRecords()), 1, 0)),
     read: (file) => {
-      if (journalFramesIn(1, Uint8Array.from(file)).wholeBytes < file.length) throw TORN;
+      if (journalFramesIn(1, Uint8Array.from(file)).intactBytes < file.length) throw TORN;
     },
     isRefusal: (error) => error === TORN,
   },

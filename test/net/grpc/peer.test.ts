@@ -84,7 +84,7 @@ beforeEach(async () => {
   transport = new GrpcPeerTransport();
   transport.serve(sender);
   transport.setPeers([{ raftId: 2, nodeId: 'n2', controlAddress: `127.0.0.1:${port}` }]);
-  await waitFor('the link stands', () => transport.connected().has(2));
+  await waitFor('the link is open', () => transport.connected().has(2));
 });
 
 afterEach(async () => {

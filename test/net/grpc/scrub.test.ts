@@ -8,7 +8,7 @@ const PROGRESS = { stripes: 10, stripesDone: 4, shards: 7, bytes: 4096, mended: 
 
 let node: FakeNode;
 beforeEach(async () => {
-  node = await FakeNode.start(() => Promise.reject(new Error('nobody asks')));
+  node = await FakeNode.start(() => Promise.reject(new Error('unexpected request')));
 });
 afterEach(() => node.kill());
 

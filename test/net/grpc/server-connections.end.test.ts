@@ -46,7 +46,7 @@ test('they are answered within the grace, though both ends want to ping meanwhil
   await closed;
 });
 
-test('they are cut off as soon as the grace is over', async () => {
+test('they are closed as soon as the grace period ends', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
   const { server, client, outcome } = await callInFlight();
   const closed = closeGrpcServer(server, 100);

@@ -39,7 +39,7 @@ async function keeps(side: 'clients' | 'nodes', silentMs: number): Promise<boole
   return answered;
 }
 
-test('a client may be busy with itself for as long as ten seconds', async () => {
+test('a client may be unresponsive for up to ten seconds', async () => {
   expect(await keeps('clients', 10_000)).toBe(true);
 });
 

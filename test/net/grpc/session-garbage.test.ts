@@ -123,7 +123,7 @@ describe('a large value', () => {
     expect(node.received).toEqual([]);
   });
 
-  test('above the limit, of another kind of request, or beside one that is there, is refused at once', async () => {
+  test('above the limit, of another kind of request, or beside an existing one, is refused at once', async () => {
     const { stream, replies } = openSession();
     stream.write(announce(1, LIMITS.maxValueBytes + 1));
     stream.write(batch({ requests: [{ id: 2, timeoutMs: 0, forwarded: false, valueBytes: 9, request: GET }] }));
@@ -138,7 +138,7 @@ describe('a large value', () => {
     stream.cancel();
   });
 
-  test('comes whole to a client that has not said that it takes pieces', async () => {
+  test('is sent in one message to a client that has not declared support for pieces', async () => {
     const value = Buffer.alloc(LIMITS.largeValueBytes + 1, 7);
     node.answer = () => ({ type: 'get', value, version: 3 });
     const { stream, replies } = openSession();

@@ -9,9 +9,9 @@ import { eventLoopScheduler } from '../../../src/base/scheduling/scheduler.js';
 import { requestBytes } from '../../../src/core/store/request-sizes.js';
 import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
 import { isScripted, type ScriptedTransaction } from '../../../src/core/store/scripts.js';
-import { STAGED_SIGN } from '../../../src/core/store/staged/staged-program.js';
+import { STAGED_TAG } from '../../../src/core/store/staged/staged-program.js';
 import { SessionClient } from '../../../src/net/grpc/session/session-client.js';
-import { SessionUploads, type WholeUpload } from '../../../src/net/grpc/session/session-uploads.js';
+import { SessionUploads, type CompleteUpload } from '../../../src/net/grpc/session/session-uploads.js';
 import { encodedReplyIn, requestFor } from '../../../src/redis/exec/program-request.js';
 import { openCursor } from '../../../src/service/sealed-cursor.js';
 import { FakeNode, mapAnswers } from '../../support/fake-node.js';
@@ -109,7 +109,7 @@ test('an overwrite carries a large value', async () => {
 
 describe('a staged batch', () => {
   function staged(bytes: number): ScriptedTransaction {
-    const program = Buffer.alloc(bytes, 'pattern').fill(STAGED_SIGN, 0, 1);
+    const program = Buffer.alloc(bytes, 'pattern').fill(STAGED_TAG, 0, 1);
     return requestFor([key('k')], { program, readsOnly: false });
   }
 
@@ -189,13 +189,13 @@ test('a node that forwards takes large replies as far as its budget goes', async
   const get = (): Promise<KvReply> => forwarder.execute({ type: 'get', key: key('k'), pin: true }, TIMEOUT_MS, true);
   const first = await get();
   expect(first.type === 'pinned' && Buffer.compare(Buffer.concat(first.value.parts), value)).toBe(0);
-  let isThere = false;
+  let exists = false;
   const second = get().then((reply) => {
-    isThere = true;
+    exists = true;
     return reply;
   });
   await forwarder.execute({ type: 'count' }, TIMEOUT_MS, true);
-  expect([isThere, budget.usedBytes]).toEqual([false, 3 * MIB]);
+  expect([exists, budget.usedBytes]).toEqual([false, 3 * MIB]);
   if (first.type === 'pinned') first.value.release();
   const reply = await second;
   expect(budget.usedBytes).toBe(3 * MIB);
@@ -207,7 +207,7 @@ test('a node that forwards takes large replies as far as its budget goes', async
 describe('the working memory of a node', () => {
   const refusals: DcacheError[] = [];
   const granted: number[] = [];
-  const whole: WholeUpload[] = [];
+  const whole: CompleteUpload[] = [];
   const queued = { bytes: 0 };
   let scheduler: VirtualScheduler;
   let memory: WorkingMemory;
@@ -219,7 +219,7 @@ describe('the working memory of a node', () => {
       check: () => undefined,
       mayReturn: () => true,
       onGrant: (id) => granted.push(id),
-      onWhole: (upload) => whole.push(upload),
+      onComplete: (upload) => whole.push(upload),
       onRefused: (_, error) => refusals.push(error),
     });
   const empty = set('k', new Uint8Array());

@@ -100,7 +100,7 @@ describe('a session', () => {
     expect(client.isConnected).toBe(false);
     await client.prepare();
     expect(client.isConnected).toBe(true);
-    await waitFor('the topology is told', () => topologies.length > 0);
+    await waitFor('the topology arrives', () => topologies.length > 0);
     await server.close(0);
     const unreachable = new SessionClient(`127.0.0.1:${port}`);
     await unreachable.prepare();
@@ -148,9 +148,9 @@ describe('a session', () => {
 
   test('sends the topology first, and again when it has changed', async () => {
     void failureOf(ask(GET));
-    await waitFor('the topology is told', () => topologies.length === 1);
+    await waitFor('the topology arrives', () => topologies.length === 1);
     cache.setTopology(raftTopology(['a:1', 'b:1'], 'b:1'));
-    await waitFor('the change is told', () => topologies.length === 2);
+    await waitFor('the change arrives', () => topologies.length === 2);
     expect(topologies.map(({ leader }) => leader)).toEqual(['a:1', 'b:1']);
   });
 });

@@ -11,7 +11,7 @@ function arrived({ code, details, metadata }: Pick<ServiceError, 'code' | 'detai
 /** A status that no dcache node sent: a proxy, or grpc-js itself. */
 const foreign = (code: status, details = 'why'): ServiceError => arrived({ code, details, metadata: new Metadata() });
 
-test.each(ERROR_CODES)('%s arrives as it left', (code) => {
+test.each(ERROR_CODES)('%s round-trips', (code) => {
   const left = new DcacheError(code, 'what happened');
   const sent = toGrpcStatus(left);
   expect(sent.code).toBe(status[ERRORS[code].grpcStatus]);
@@ -55,7 +55,7 @@ test('a code of a later version falls back to what its status means', () => {
   expect(fromGrpcError(arrived({ code: status.UNAVAILABLE, details: '', metadata }), 'n2').code).toBe('UNREACHABLE');
 });
 
-test('an error that did not come from gRPC stays what it is', () => {
+test('an error that did not come from gRPC is passed through', () => {
   const own = new DcacheError('KEY_TOO_LARGE', 'too large');
   expect(fromGrpcError(own, 'n2')).toBe(own);
   expect(fromGrpcError(new TypeError('oops'), 'n2').code).toBe('INTERNAL');

@@ -22,7 +22,7 @@ async function start(options: Partial<HttpServerOptions> = {}): Promise<HttpServ
     port: 0,
     health: () => ({ ready: true }),
     readiness: () => ({ ready: true }),
-    overview: () => Promise.reject(new Error('nobody asks')),
+    overview: () => Promise.reject(new Error('unexpected request')),
     metrics: () => Promise.resolve({ contentType: 'text/plain; version=0.0.4', body: 'dcache_raft_term 3\n' }),
     logger,
     ...options,
@@ -49,16 +49,16 @@ test('/metrics answers what the node has to show, with its content type', async 
 describe.each([
   ['/healthz', 'health'],
   ['/readyz', 'readiness'],
-] as const)('%s', (path, question) => {
+] as const)('%s', (path, query) => {
   test('is 200 while there is no reason against it', async () => {
-    const response = await get(await start({ [question]: () => ({ ready: true, details: { role: 'leader' } }) }), path);
+    const response = await get(await start({ [query]: () => ({ ready: true, details: { role: 'leader' } }) }), path);
     expect(response.status).toBe(200);
     expect(await response.json()).toEqual({ status: 'ready', role: 'leader' });
   });
 
   test('is 503 with the reason while there is one, and follows the node', async () => {
     let health: Health = { ready: false, reason: '1 of 3 nodes up, 2 needed' };
-    const server = await start({ [question]: () => health });
+    const server = await start({ [query]: () => health });
     const before = await get(server, path);
     expect(before.status).toBe(503);
     expect(await before.json()).toEqual({ status: 'not ready', reason: '1 of 3 nodes up, 2 needed' });
@@ -133,7 +133,7 @@ describe('keys', () => {
   };
   const access = new Access();
 
-  function ask(server: HttpServer, path: string, question: string, headers: object = {}): Promise<number | string> {
+  function ask(server: HttpServer, path: string, query: string, headers: object = {}): Promise<number | string> {
     return new Promise((resolve, reject) => {
       const options = { host: '127.0.0.1', port: server.port, path, method: 'POST' };
       const all = { 'content-type': 'application/json', connection: 'close', ...headers };
@@ -142,7 +142,7 @@ describe('keys', () => {
         response.setEncoding('utf8').once('data', (body: string) => resolve(body.trim()));
       });
       asked.on('error', reject);
-      asked.end(question);
+      asked.end(query);
     });
   }
 
@@ -151,8 +151,8 @@ describe('keys', () => {
     expect(await ask(server, '/key.json', '{"key": "fruit"}')).toBe('{"key":"fruit"}');
     expect(await ask(server, '/keys.json', '{"prefix": "user:"}')).toBe('{"keys":[],"next":5}');
     expect(await ask(server, '/key.json', '{"key": "fruit"}', { 'content-type': 'text/plain' })).toBe(415);
-    for (const question of ['', 'fruit', '[]', '{}', '{"key": ""}', '{"key": 7}'])
-      expect(await ask(server, '/key.json', question)).toBe(400);
+    for (const query of ['', 'fruit', '[]', '{}', '{"key": ""}', '{"key": 7}'])
+      expect(await ask(server, '/key.json', query)).toBe(400);
     expect(await ask(server, '/keys.json', '{"from": -1}')).toBe(400);
     expect(await ask(server, '/key.json', ' '.repeat(500_000))).toBe(413);
     expect((await get(server, '/key.json?key=fruit')).status).toBe(405);

@@ -121,7 +121,7 @@ test('small payloads that are no longer in use take no new memory', () => {
   expect(new Set(buffers).size).toBe(1);
 });
 
-test('any flipped bit is noticed as soon as the part that it lies in is there', () => {
+test('any flipped bit is detected as soon as its part has arrived', () => {
   fc.assert(
     fc.property(fc.nat(10), fc.nat(), fc.array(fc.nat(), { maxLength: 4 }), (units, draw, places) => {
       const frame = frameOf(units, 9);

@@ -140,7 +140,7 @@ describe('HTTP', () => {
       access,
       health: () => ({ ready: true }),
       readiness: () => ({ ready: true }),
-      overview: () => Promise.reject(new Error('nobody asks')),
+      overview: () => Promise.reject(new Error('unexpected request')),
       metrics: () => Promise.resolve({ contentType: 'text/plain', body: '' }),
       logger: NULL_LOGGER,
     });

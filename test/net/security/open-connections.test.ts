@@ -124,7 +124,7 @@ describe('when users change', () => {
 
   test.each([
     ['that was let in with any password', ['AUTH', 'default', 'any']],
-    ['that was told that there are none', ['AUTH', 'any']],
+    ['that was informed that there are no users', ['AUTH', 'any']],
   ])('a Redis connection %s is closed, so that its client authenticates again', async (_, auth) => {
     const access = newAccess([]);
     const port = await redisPort(access);

@@ -24,7 +24,7 @@ describe('the memory limit of a cgroup', () => {
     expect(limitOf({ ...files, '/sys/fs/cgroup/pod/container/memory.high': '1000\n' })).toBe(1_000);
   });
 
-  test('is found in a v1 container that sees the path of its host, and a reservation is none', () => {
+  test('is found in a v1 container that sees the path of its host, and a reservation is not a limit', () => {
     const files = {
       '/proc/self/cgroup': '5:cpu:/other\n4:memory:/docker/abc\n',
       '/sys/fs/cgroup/memory/memory.limit_in_bytes': '3000\n',

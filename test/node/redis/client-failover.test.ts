@@ -122,7 +122,7 @@ test('a node that cannot reach a primary gives up its names, its clients and its
 });
 
 test.each(['control', 'client'])(
-  'a node that hears the leader but cannot connect to its %s port is cut off, after the time of an election',
+  'a node that receives from the leader but cannot connect to its %s port is cut off, after the time of an election',
   (port) => {
     const node = new TestNode();
     node.run(HEALTHY, 1_000);

@@ -16,19 +16,19 @@ import { fakeSettings } from '../../support/fake-settings.js';
 const TLS = { tlsCert: 'n1.pem', tlsKey: 'n1-key.pem', tlsCa: 'ca.pem' };
 
 test.each<[string, NodeOptions, boolean]>([
-  ['on its own machine, everybody', {}, false],
+  ['on loopback, every client', {}, false],
   ['beyond it in plain text, users only', { redisListen: '10.0.0.1:7501' }, true],
   [
     'beyond it with a secret between the nodes alone, users only',
     { redisListen: '0.0.0.0:7501', clusterSecretFile: 'x' },
     true,
   ],
-  ['beyond it in TLS, everybody', { redisListen: '10.0.0.1:7501', ...TLS }, false],
-  ['beyond it if somebody wants it so, everybody', { redisListen: '10.0.0.1:7501', insecure: true }, false],
+  ['beyond loopback with TLS, every client', { redisListen: '10.0.0.1:7501', ...TLS }, false],
+  ['beyond loopback if the operator allows it, every client', { redisListen: '10.0.0.1:7501', insecure: true }, false],
 ])('%s', (_, options, isForUsers) => {
   const config = resolveConfig({ mode: 'raft', ...options }, 1);
   const plane = { storeStats: { bytes: 0 }, currentView: undefined } as unknown as NodePlane;
-  const { service } = new FakeCache(() => Promise.reject(new Error('nobody asks')));
+  const { service } = new FakeCache(() => Promise.reject(new Error('unexpected request')));
   const scripts = new NodeScripts(NULL_LOGGER);
   const [registry] = fakeRegistries();
   const parts = {

@@ -98,7 +98,7 @@ test('CPU time counts from the start of the process, not from the first scrape',
   expect(reported).toBeGreaterThan((0.5 * (user + system)) / 1e6);
 });
 
-test('the numbers of the node are there when the package that has those of the process is not', async () => {
+test("the node's metrics are served even without the package for process metrics", async () => {
   vi.resetModules();
   vi.doMock('prom-client', () => {
     throw new Error('its file has been replaced');

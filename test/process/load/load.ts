@@ -111,7 +111,7 @@ export class Load {
   }
 
   private keyAt(place: number): string {
-    return this.keys[place] ?? assert.fail(`there is no place ${place}`);
+    return this.keys[place] ?? assert.fail(`there is no slot ${place}`);
   }
 
   private fail(error: unknown): 'not-done' | 'unknown' {

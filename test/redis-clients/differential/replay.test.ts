@@ -12,7 +12,7 @@ import { DCACHE, type ProcessCluster } from '../../support/process-cluster.js';
 import { RedisSocket } from '../../support/redis-socket.js';
 import { until } from '../../support/until.js';
 import { needsServer, NEWER_SERVERS } from '../newer-servers.js';
-import { SHAPES, startUnhurried } from '../redis-cluster.js';
+import { SHAPES, startRelaxed } from '../redis-cluster.js';
 import { send } from './compare-workload.js';
 import type { Family } from './templates.js';
 import { LONGEST_TTL_MS, Workload } from './workload.js';
@@ -66,7 +66,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   let ours: Redis;
 
   beforeAll(async () => {
-    cluster = await startUnhurried(shape);
+    cluster = await startRelaxed(shape);
     ours = new Redis(`redis://${cluster.planOf('n2').redis}`);
   });
   afterAll(async () => {

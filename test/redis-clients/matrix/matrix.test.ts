@@ -5,7 +5,7 @@
  */
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { needsServer, NEWER_SERVERS, newerServerFor } from '../newer-servers.js';
-import { SHAPES, startUnhurried } from '../redis-cluster.js';
+import { SHAPES, startRelaxed } from '../redis-cluster.js';
 import { MATRIX } from './cases.js';
 import {
   type Difference,
@@ -51,7 +51,7 @@ describe('beside a real Redis', () => {
     let differences: readonly Difference[];
 
     beforeAll(async () => {
-      const cluster = await startUnhurried(shape);
+      const cluster = await startRelaxed(shape);
       const addresses = cluster.founders.map((id) => cluster.planOf(id).redis);
       differences = differencesOf(await observe(addresses, SELECTED).finally(() => cluster.stop()), reference);
     });

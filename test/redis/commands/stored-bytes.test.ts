@@ -1,6 +1,6 @@
 /** Tests how many bytes collections take, and how many a command writes. */
 import { expect, test, vi } from 'vitest';
-import { NO_CAP } from '../../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-cap.js';
 import { CommandsOnAStore } from './commands-on-a-store.js';
 
 const element = (number: number): string => `${number}`.padStart(16, 'e');
@@ -39,7 +39,7 @@ test('a full store lets commands remove from collections of an earlier cluster v
     const pairs = Array.from({ length: 100 }, (_, j) => `${i + j} ${element(i + j)}`).join(' ');
     for (const command of ['hset hash', 'zadd zset', 'rpush list']) redis.line(`${command} ${pairs}`);
   }
-  store.setMemoryRules({ ...NO_CAP, maxBytes: 1_500_000, knowsCollections: true, hasSmallRecords: true });
+  store.setMemoryRules({ ...NO_LIMIT, maxBytes: 1_500_000, knowsCollections: true, hasSmallRecords: true });
   redis.cache.clusterVersion = 8;
   for (let i = 0; partition.table.liveBytes + 600 < cap.liveLimitBytes; i++) redis.line(`set ${i} ${'v'.repeat(500)}`);
   const { liveBytes } = partition.table;

@@ -5,7 +5,7 @@ import { finished } from '../../../src/base/paced.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../src/core/cluster/cluster-version.js';
 import type { RemoteKeys } from '../../../src/core/store/overlay/overlay-key.js';
 import type { ReadKey } from '../../../src/core/store/overlay/transaction-overlay.js';
-import { NO_CAP } from '../../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-cap.js';
 import {
   isWrite,
   type KeyRequest,
@@ -73,9 +73,9 @@ export function replyOf(reply: KvReply | undefined): string {
 const LOCAL_KEYS: RemoteKeys = {
   random: Math.random,
   isGuessing: () => false,
-  areTogether: () => true,
+  areColocated: () => true,
   skewOf: () => 0,
-  takersOf: () => 0,
+  consumersOf: () => 0,
 };
 
 export class EmptyCache {
@@ -91,7 +91,7 @@ export class EmptyCache {
   constructor(bounds?: Bounds, watch = new KeyWatch()) {
     this.store = new SegmentKvStore({ keyEvents: new KeyEventBuffer(watch) });
     this.store.setMemoryRules({
-      ...NO_CAP,
+      ...NO_LIMIT,
       knowsCollections: true,
       hasSmallRecords: true,
       hasLargeElements: true,

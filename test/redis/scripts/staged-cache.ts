@@ -18,9 +18,9 @@ export class StagedCache extends EmptyCache {
   remote: RemoteKeys = {
     random: Math.random,
     isGuessing: () => false,
-    areTogether: () => false,
+    areColocated: () => false,
     skewOf: () => 0,
-    takersOf: () => 0,
+    consumersOf: () => 0,
   };
   read: ReadKey = (request) => this.store.read(request, this.nowMs);
   onPause: () => void = () => undefined;

@@ -108,7 +108,7 @@ test('the order survives a failover, whichever node learns of it first', async (
   c.follow('b');
   await scheduler.advance(50);
   expect(served).toEqual(['first']);
-  expect([a.watch.takersOf(KEY), b.watch.takersOf(KEY)]).toEqual([0, 1]);
+  expect([a.watch.consumersOf(KEY), b.watch.consumersOf(KEY)]).toEqual([0, 1]);
 });
 
 test('a client that has lost its link regains its queue position', async () => {

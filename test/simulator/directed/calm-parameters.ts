@@ -1,5 +1,5 @@
 /** Defines the clusters of directed scenarios, which have no random faults and no random clients. */
-import { NO_CAP } from '../../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-cap.js';
 import { MAX_SEGMENTS, SegmentLayout } from '../../../src/core/store/segments/layout.js';
 import { Draw } from '../scenario/draw.js';
 import type { EccParameters, JournalParameters } from '../scenario/ecc-parameters.js';
@@ -16,7 +16,7 @@ export const CALM_RAFT: Parameters = {
   nodes: 3,
   store: 'segments',
   compresses: false,
-  memoryRules: [NO_CAP],
+  memoryRules: [NO_LIMIT],
   timings: { tickMs: 50, electionTicks: 8, heartbeatTicks: 2, hangMs: 2_500 },
   flow: {
     maxAppendBytes: 1e6,
@@ -81,10 +81,10 @@ export const ECC: EccParameters = {
   recoveryRate: Infinity,
   loss: undefined,
   replaceAfterMs: 0,
-  placeLoads: { times: 1, processors: 0 },
+  positionLoads: { times: 1, processors: 0 },
   zones: 1,
   groupsPerNode: 1,
-  clocksStandStill: false,
+  clocksPause: false,
 };
 
 export function calmEcc(changes: Partial<EccParameters> = {}): Parameters {

@@ -46,7 +46,7 @@ export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
   },
 
   'a primary is paused together with its clock': [
-    calmEcc({ clocksStandStill: true }),
+    calmEcc({ clocksPause: true }),
     async (sim) => {
       const { machine, dataThread } = incarnationByNode(sim.primary(A));
       machine.stop();

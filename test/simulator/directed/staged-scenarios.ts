@@ -149,7 +149,7 @@ async function failDisk<Fault extends string>(
 }
 
 /** Sends a request as the Redis port does, whose clients have no deadline of their own. */
-function askPatiently(node: SimNode, request: KvRequest, timeoutMs: number): Promise<string> {
+function askWithoutDeadline(node: SimNode, request: KvRequest, timeoutMs: number): Promise<string> {
   const { dataThread, plane } = incarnationByNode(node);
   return new Promise((resolve) => {
     const caller: Caller = {
@@ -255,10 +255,16 @@ export const STAGED_SCENARIOS: Record<string, Scenario> = {
 
   'requests outlast their deadlines behind a batch': async (sim) => {
     const stage = sim.hold(['stage'], { to: C });
-    const batch = askPatiently(sim.primary(A), asStaged(programOf([A, B, C].map((key) => `set ${key} 1`))), 60_000);
+    const batch = askWithoutDeadline(
+      sim.primary(A),
+      asStaged(programOf([A, B, C].map((key) => `set ${key} 1`))),
+      60_000,
+    );
     await sim.pass();
     const requests = [setOf(B, '2'), programOf([`incr ${C}other`, `incr ${B}`]), { type: 'count' } as const];
-    const waiting = [B, C].flatMap((key) => requests.map((request) => askPatiently(sim.primary(key), request, 1_500)));
+    const waiting = [B, C].flatMap((key) =>
+      requests.map((request) => askWithoutDeadline(sim.primary(key), request, 1_500)),
+    );
     sim.expect('other keys are served', await sim.exec(`incr ${B}free`, `incr ${A}free`), [1, 1]);
     sim.expect('a waiting transaction holds up no other', await sim.exec(`get ${C}other`, `incr ${A}free`), [null, 2]);
     await sim.pass(4_000);

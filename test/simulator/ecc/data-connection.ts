@@ -41,7 +41,7 @@ export class DataConnection {
   private readonly events: ConnectionEvents;
   private readonly breakMs: number;
   private to: SimDataLinks | undefined;
-  private greeted = false;
+  private identified = false;
   private established = false;
   private broken = false;
   /** The frames that were sent and not yet received. */
@@ -113,7 +113,7 @@ export class DataConnection {
     to.thread.post(() => {
       if (refuseHandshake(to.linkSelf, this.greeting) !== undefined) return this.break();
       this.net.onAgreed(to, this.from);
-      this.greeted = true;
+      this.identified = true;
       to.onHandshake(this, this.from.self);
       this.answerHandshake(to);
     });
@@ -144,7 +144,7 @@ export class DataConnection {
     if (to === undefined || !to.thread.alive) return;
     this.net.time.after(this.net.noticeMs(), () =>
       to.thread.post(() => {
-        if (this.greeted) to.onIncomingEnded(this, this.from.self);
+        if (this.identified) to.onIncomingEnded(this, this.from.self);
       }),
     );
   }

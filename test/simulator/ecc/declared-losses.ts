@@ -90,7 +90,7 @@ export class DeclaredLosses {
       this.cluster.fail('only what is lost is declared lost', `${what}: ${living} members live`);
     }
     if (after.lossGeneration !== before.lossGeneration + 1) {
-      this.cluster.fail('a loss is told of', `${what}: generation ${after.lossGeneration}`);
+      this.cluster.fail('a loss is reported', `${what}: generation ${after.lossGeneration}`);
     }
     this.begunEmpty += after.logStarts.filter((start, position) => start !== before.logStarts[position]).length;
     const isKept = (position: number): boolean =>

@@ -32,7 +32,7 @@ import { EntryCensus } from './entry-census.js';
 import { Evictions } from './evictions.js';
 import { Flips } from './flips.js';
 import { AbsenceChecker } from './invariants/absence-checker.js';
-import { CapChecker } from './invariants/cap-checker.js';
+import { LimitChecker } from './invariants/cap-checker.js';
 import { DecodabilityChecker } from './invariants/decodability-checker.js';
 import { DictionaryChecker } from './invariants/dictionary-checker.js';
 import { LeaseChecker } from './invariants/lease-checker.js';
@@ -44,7 +44,7 @@ import { ParityChecker } from './invariants/parity-checker.js';
 import { ReleaseChecker } from './invariants/release-checker.js';
 import { SealedSegments } from './invariants/sealed-segments.js';
 import { ShardChecker } from './invariants/shard-checker.js';
-import { checkHeir, checkShares } from './invariants/share-checker.js';
+import { checkSuccessor, checkShares } from './invariants/share-checker.js';
 import { StateChecker } from './invariants/state-checker.js';
 import { LossOracle } from './loss-oracle.js';
 import { PowerCuts } from './power-cuts.js';
@@ -102,7 +102,7 @@ export class EccMode implements SimMode, EccCluster {
   private readonly census = new EntryCensus(this);
   private readonly logs: LogChecker;
   private readonly evictions: Evictions;
-  private readonly caps: CapChecker;
+  private readonly caps: LimitChecker;
   private readonly releases = new ReleaseChecker(this);
   private readonly memory = new MemoryChecker(this);
   private readonly states = new StateChecker(this);
@@ -137,14 +137,13 @@ export class EccMode implements SimMode, EccCluster {
       fail: (invariant, details) => this.fail(invariant, details),
     });
     this.folders = new ValueFolders(world, ecc, this.codec, this.prng.fork());
-    this.leases = new LeaseChecker(this, !ecc.clocksStandStill);
-    const isTakenOut = (host: string): boolean =>
-      world.nodes.some((node) => node.host === host && node.hasBeenTakenOut);
+    this.leases = new LeaseChecker(this, !ecc.clocksPause);
+    const isRemoved = (host: string): boolean => world.nodes.some((node) => node.host === host && node.hasBeenRemoved);
     const fail = (invariant: string, details: string): void => this.fail(invariant, details);
     this.absences = new AbsenceChecker({
       replaceAfterMs: ecc.replaceAfterMs,
       nowMs: () => this.nowMs,
-      isTakenOut,
+      isRemoved,
       votersBefore: (index) => world.invariants.configurationBefore(index).voters,
       zoneOf: (raftId) => {
         const node = world.nodes.find(({ disk }) => disk.identity()?.raftId === raftId);
@@ -153,7 +152,7 @@ export class EccMode implements SimMode, EccCluster {
       fail,
     });
     this.oracle = new LossOracle(world, this);
-    this.caps = new CapChecker(this, world.faults);
+    this.caps = new LimitChecker(this, world.faults);
     this.evictions = new Evictions(world, this.keysToRead);
     this.logs = new LogChecker(this, ({ group, name }, entry, index) => {
       this.census.onCommitted(group, entry);
@@ -183,7 +182,7 @@ export class EccMode implements SimMode, EccCluster {
         if (ecc.zones === 1) checkShares(change, fail);
         // Otherwise some positions count as several.
         const machineOf = (host: string): string => locationOf(host, world.parameters).machine || host;
-        if (ecc.placeLoads.times === 1) checkMove(change, { zones: ecc.zones, machineOf, isTakenOut, fail });
+        if (ecc.positionLoads.times === 1) checkMove(change, { zones: ecc.zones, machineOf, isRemoved, fail });
         this.leases.onMapChange(change);
         this.absences.onMapChange(change);
         this.losses.onMapChange(change);
@@ -272,7 +271,7 @@ export class EccMode implements SimMode, EccCluster {
     if (event.type === 'committed') {
       for (const entry of event.entries) {
         const isNew = entry.index === this.maps.index + 1;
-        if (isNew) checkHeir(entry, this.maps.map, (invariant, details) => this.fail(invariant, details));
+        if (isNew) checkSuccessor(entry, this.maps.map, (invariant, details) => this.fail(invariant, details));
         this.maps.onCommitted([entry]);
       }
       this.absences.onCommitted(event.entries);
@@ -414,7 +413,7 @@ export class EccMode implements SimMode, EccCluster {
     return {
       'changes of the cluster map': this.maps.changes,
       ...Object.fromEntries(COUNTED_COMMANDS.map((type) => [`  of them: ${type}`, this.commands.get(type) ?? 0])),
-      'places moved to another node': this.maps.moves,
+      'positions moved to another node': this.maps.moves,
       'votes taken from who was away': this.absences.demotions,
       'primaries asked to let go': this.letGos,
       'hand-overs planned': this.handOvers,

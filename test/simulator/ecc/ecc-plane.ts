@@ -147,7 +147,7 @@ export class EccSimPlane implements SimPlane {
       wallMs: () => clock.nowMs(),
       forwarder: new RequestSender(world, { host, thread }, prng.fork(), pinTo(deps.clusterId)),
       readGrant: leaseReader(memory),
-      cpuTimeMs: () => thread.nowMs() * ecc.placeLoads.processors,
+      cpuTimeMs: () => thread.nowMs() * ecc.positionLoads.processors,
       compression: world.parameters.compresses ? simCompression(thread, prng.fork()) : undefined,
       scripts: scriptsOf(deps.watch),
       watch: deps.watch,
@@ -160,7 +160,7 @@ export class EccSimPlane implements SimPlane {
       layout: ecc.layout,
       scrubIntervalMs: 0,
       rebuildDelayMs: 2_000,
-      confirmsReads: ecc.clocksStandStill,
+      confirmsReads: ecc.clocksPause,
       metrics: NULL_METRICS,
       logger: world.logger.child(`${host} data`),
       openCoding: () => ({
@@ -181,9 +181,9 @@ export class EccSimPlane implements SimPlane {
         this.proc.memory = spec.memory;
         return replica;
       },
-      submit: (requests, onTaken) => deps.submit(requests, onTaken),
+      submit: (requests, onHandled) => deps.submit(requests, onHandled),
       report: ({ loads, ...report }) => {
-        const heavy = loads.map((load) => ({ ...load, bytes: load.bytes * ecc.placeLoads.times }));
+        const heavy = loads.map((load) => ({ ...load, bytes: load.bytes * ecc.positionLoads.times }));
         deps.sendToControl((control) => control.report({ ...report, loads: heavy }));
       },
       onSnapshotWritten: (written) => deps.sendToControl((control) => control.snapshotWritten(written)),

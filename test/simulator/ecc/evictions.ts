@@ -88,7 +88,7 @@ export class Evictions {
       each !== undefined && (each.key === key || [each.key, key].every((one) => LARGE_KEYS.includes(one ?? '')));
     if (key === undefined || !found.every(isOfKey)) {
       this.world.invariants.fail(
-        'an eviction ends a value that is there',
+        'an eviction removes an existing value',
         `partition ${name}: ${JSON.stringify(found, ['key', 'records', 'index'])}`,
       );
       return;

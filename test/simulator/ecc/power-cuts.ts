@@ -172,7 +172,10 @@ export class PowerCuts {
         const name = `${group.id}.${partition.position}`;
         const [has, committed] = [logs.lastCommittedIn(name, partition), logs.lastCommittedOf(name)];
         if (has >= committed) continue;
-        cluster.fail('I31: a whole journal has all that is committed', `${proc.host}: ${has} of ${committed}, ${name}`);
+        cluster.fail(
+          'I31: a complete journal has all that is committed',
+          `${proc.host}: ${has} of ${committed}, ${name}`,
+        );
       }
     }
   }
@@ -231,7 +234,7 @@ export class PowerCuts {
     );
     if (left.length >= neededMembers(before, k) || after.lossGeneration !== before.lossGeneration + 1) {
       cluster.fail(
-        'I32: only what is lost is undone, and told of',
+        'I32: only what is lost is undone, and that is reported',
         `group ${after.id}: ${left.length} members are left`,
       );
     }

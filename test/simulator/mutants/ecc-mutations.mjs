@@ -69,7 +69,7 @@ export const ECC_MUTATIONS = [
   {
     name: 'flush-unknown-to-the-next-primary',
     world: 'group',
-    breaks: 'I23: what a flush has ended stays gone, whoever leads',
+    breaks: 'I23: flushed keys stay deleted under any primary',
     file: 'src/core/replication/codecs/entry-codec.ts',
     find: 'liveFrom: readOptional(reader, LIVE_FROM),',
     put: 'liveFrom: 0 * readOptional(reader, LIVE_FROM),',
@@ -77,7 +77,7 @@ export const ECC_MUTATIONS = [
   {
     name: 'flush-over-before-all-is-cleared',
     world: 'group',
-    breaks: 'I23: a flush is over when no record is left that it has ended',
+    breaks: 'I23: a flush ends when none of its records is left',
     file: 'src/core/store/reclaim/expirer.ts',
     find: 'if (!hasFlushed && this.store.liveFrom > 0) this.store.flush(0);',
     put: 'if (this.store.liveFrom > 0) this.store.flush(0);',
@@ -92,7 +92,7 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'script-on-an-old-copy',
-    breaks: 'what a script has done is carried out in the turn in which it has read its keys',
+    breaks: 'the effects of a script are applied in the iteration in which it has read its keys',
     file: 'src/actors/ecc/partition/partition-scripts.ts',
     find: 'this.executeScript(pending, write, done, nowMs);',
     put: `this.deps.scheduler.after(5, () => {
@@ -102,14 +102,14 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'transaction-half-done',
-    breaks: 'a transaction happens as a whole',
+    breaks: 'a transaction is atomic',
     file: 'src/core/store/operations/transaction.ts',
     find: '() => executeAll(keys, all)',
     put: "() => executeAll(keys, all.map((request, i) => (i > 0 && request.type === 'set' ? { type: 'inspect', key: request.key } : request)))",
   },
   {
     name: 'hash-half-changed',
-    breaks: 'a change of a hash happens as a whole',
+    breaks: 'a change of a hash is atomic',
     file: 'src/core/store/operations/change-hash.ts',
     find: 'for (const field of change.fields) {',
     put: 'for (const field of change.fields.slice(0, 1)) {',
@@ -167,7 +167,7 @@ export const ECC_MUTATIONS = [
   {
     name: 'read-without-confirmation',
     scenario: 'a primary is paused together with its clock',
-    breaks: 'I13: a read is answered when every other member knows no later epoch, where clocks may stand still',
+    breaks: 'I13: where clocks may pause, a read is answered only when no other member knows a later epoch',
     file: 'src/actors/ecc/partition/partition-service.ts',
     find: '} else if (needsLease && !isConfirmed && this.deps.confirmation !== undefined) {',
     put: '} else if (isConfirmed && pending.restsOn < 0 && this.deps.confirmation !== undefined) {',
@@ -198,7 +198,7 @@ export const ECC_MUTATIONS = [
   {
     name: 'primary-taken-out-under-its-lease',
     scenario: 'a primary with broken data links does not release its group',
-    breaks: 'I4(c): a primary leaves when its lease is over, or it has let go',
+    breaks: 'I4(c): a primary is removed only when its lease has expired, or it has stepped down',
     file: 'src/core/cluster/map/observations.ts',
     find: 'return !isQuiet(observed) && (hasLeaseExpired(observed, group, member) || hasLetGo(observed, group, member));',
     put: 'return !isQuiet(observed);',
@@ -224,7 +224,7 @@ export const ECC_MUTATIONS = [
   {
     name: 'restarted-learner-promoted',
     scenario: 'a learner restarts after two of three primaries have declared it',
-    breaks: 'I3: a declaration is for one attempt of one process life',
+    breaks: 'I3: a declaration is for one attempt of one incarnation',
     file: 'src/core/cluster/map/apply-map-command.ts',
     find: `    declaration.joinIndex === learner.joinIndex &&
     sameMember(declaration.learner, learner) &&`,
@@ -271,7 +271,7 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'answers-after-letting-go',
-    breaks: 'I4(c): whoever has let go answers nothing until a newer epoch',
+    breaks: 'I4(c): a primary that has stepped down answers nothing until a newer epoch',
     file: 'src/core/replication/primary.ts',
     find: 'return this.newest !== undefined && this.letGoEpoch < this.epoch;',
     put: 'return this.newest !== undefined;',
@@ -286,7 +286,7 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'replica-applies-all-that-it-has',
-    breaks: 'I6: receivers apply only up to the commit index that they are told',
+    breaks: 'I6: replicas apply only up to the commit index that they have received',
     file: 'src/core/replication/receiver.ts',
     find: 'else this.applyThrough(current, Math.min(append.commitIndex, matched));',
     put: 'else this.applyThrough(current, matched);',
@@ -316,7 +316,7 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'release-not-unfolded',
-    breaks: 'a released segment is taken out of its parity shard',
+    breaks: 'a released segment is removed from its parity shard',
     file: 'src/core/replication/partition-state.ts',
     find: 'onReleased: (number, content, checksum) => folds?.unfold(number, content, checksum),',
     put: 'onReleased: (number, content, checksum) => { if (checksum % 3 !== 0) folds?.unfold(number, content, checksum); },',
@@ -383,7 +383,7 @@ export const ECC_MUTATIONS = [
   {
     // This needs a heartbeat that is delayed across an incarnation and a leader; seed 437 of the whole cluster had one.
     name: 'late-heartbeat-of-an-earlier-life-believed',
-    breaks: 'a life of a node takes the place of another only when it is known to live now',
+    breaks: 'an incarnation replaces another only when it is known to be running',
     rare: true,
     file: 'src/core/cluster/map/node-observer.ts',
     find: 'const isProven = heartbeat.answeredIn === this.term;',
@@ -391,14 +391,14 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'place-taken-from-a-node-that-is-back',
-    breaks: 'I15: who is away keeps its places until it has been missed for long',
+    breaks: 'I15: an absent node keeps its positions for the whole waiting period',
     file: 'src/core/cluster/map/observations.ts',
     find: 'if (replaceAfterMs === 0 || !isSilent(observed, nodeId)) return false;',
     put: 'if (replaceAfterMs > 0) return true;',
   },
   {
     name: 'second-place-in-a-group',
-    breaks: 'a free place goes to a node that has none in the group',
+    breaks: 'a vacant position goes to a node that has none in the group',
     file: 'src/core/cluster/placement/position-assignment.ts',
     find: 'if (group.holders.includes(nodeId) || holds',
     put: 'if (holds',
@@ -412,28 +412,28 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'old-holder-dropped-early',
-    breaks: 'I18: a place moves when the newcomer holds all that the old holder did',
+    breaks: 'I18: a position moves when the new holder has all that the old one had',
     file: 'src/core/cluster/map/apply-map-command.ts',
     find: '  const held = position < k ? [position]',
     put: '  if (learner.takes !== undefined) return [];\n  const held = position < k ? [position]',
   },
   {
     name: 'place-moves-without-letting-go',
-    breaks: 'I18: who leads a partition lets go of it before its place moves',
+    breaks: 'I18: a primary steps down before its position moves',
     file: 'src/core/cluster/placement/planned-hand-over.ts',
     find: 'return position < k ? primaryOf(group, position)',
     put: 'return position < k && learner.takes === undefined ? primaryOf(group, position)',
   },
   {
     name: 'two-holders-in-one-zone-too-many',
-    breaks: 'I19: the holders of a group are spread evenly over the zones when all is at rest',
+    breaks: 'I19: the holders of a stable group are spread evenly over the zones',
     file: 'src/core/cluster/placement/move-plan.ts',
     find: 'zone === donor.zone ? 0 : (others[position] ?? 0) - holders',
     put: 'zone === donor.zone ? 0 : (others[position] ?? 0) - holders - 2',
   },
   {
     name: 'planner-never-rests',
-    breaks: 'I19: while nothing else changes, no place moves any more',
+    breaks: 'I19: rebalancing terminates while nothing else changes',
     file: 'src/core/cluster/placement/move-plan.ts',
     find: 'if (gain < MIN_GAIN * weight || gain <= (best?.gain ?? 0)) continue;',
     put: 'if (gain <= (best?.gain ?? -99)) continue;',
@@ -447,7 +447,7 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'partition-waits-for-the-wall-clock',
-    breaks: 'time goes on at its pace after the wall clock was ahead and has been set right',
+    breaks: 'log time keeps its pace after a wall clock that was ahead has been corrected',
     file: 'src/core/store/log/log-clock.ts',
     find: 'return Math.max(timeMs, store.clockMs);',
     put: 'return Math.max(this.deps.wallMs(), store.clockMs);',
@@ -490,7 +490,7 @@ export const ECC_MUTATIONS = [
     // test/core/cluster/dictionaries/dictionaries.test.ts covers it.
     name: 'dictionary-dropped-when-a-node-begins-anew',
     rare: true,
-    breaks: 'I21: the next life of a node does not speak for the one that the map has',
+    breaks: 'I21: the report of a later incarnation does not count for the one in the map',
     file: 'src/core/cluster/dictionaries/dictionaries.ts',
     find: 'incarnations(observed, member) &&',
     put: 'incarnations !== undefined &&',
@@ -507,14 +507,14 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'image-without-its-last-entries',
-    breaks: 'I29: an image has all that its life has acknowledged',
+    breaks: 'I29: an image has all that its incarnation has acknowledged',
     file: 'src/core/replication/partition-state.ts',
     find: 'log.slice(appliedIndex + 1, log.lastIndex, Infinity)',
     put: 'log.slice(appliedIndex + 1, appliedIndex, Infinity)',
   },
   {
     name: 'heir-without-an-image',
-    breaks: 'I29: a life goes on only from its own image',
+    breaks: 'I29: an incarnation resumes only from its own image',
     file: 'src/core/cluster/loss/saved-copies.ts',
     find: 'return copy?.isPartial === false && !isStale(copy, copiesOf(observed, group));',
     put: 'return isSucceededBy(observed, member);',
@@ -528,7 +528,7 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'memory-sums-kept-through-a-change',
-    breaks: 'memory is accounted for exactly: a sum is kept only while nobody is at work in the group',
+    breaks: 'memory is accounted for exactly: a sum is cached only while the group is not being changed',
     file: 'src/core/replication/resync/kept-sums.ts',
     find: 'this.inProgress++;',
     put: 'if (++this.inProgress > 0) return;',
@@ -543,7 +543,7 @@ export const ECC_MUTATIONS = [
   {
     name: 'event-told-before-its-commit',
     scenario: 'a write with an event is not committed',
-    breaks: 'I25: an event is told when its entry is committed',
+    breaks: 'I25: an event is published when its entry is committed',
     file: 'src/core/store/watch/key-event-buffer.ts',
     find: 'each.index > index || ',
     put: '',

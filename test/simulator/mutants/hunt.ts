@@ -85,7 +85,7 @@ function runNear(seed: number): Promise<RunReport> {
     hashesPercent: 0,
     transactionClients: 0,
   };
-  return runWith(seed, { ...drawn, workload, ecc: drawn.ecc && { ...drawn.ecc, clocksStandStill: false } });
+  return runWith(seed, { ...drawn, workload, ecc: drawn.ecc && { ...drawn.ecc, clocksPause: false } });
 }
 
 /** Returns the truncated error of `play`. */

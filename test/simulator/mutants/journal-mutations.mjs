@@ -8,7 +8,7 @@ export const JOURNAL_MUTATIONS = [
   {
     name: 'acknowledged-before-the-flush',
     scenario: 'power fails while a replica flushes',
-    breaks: 'I31: a backup acknowledges what is flushed',
+    breaks: 'I31: a replica acknowledges only what is flushed',
     file: 'src/core/replication/receiver.ts',
     find: 'if (log.vouchedIndex >= matched) this.acknowledge(from, matched);',
     put: 'this.acknowledge(from, matched);',
@@ -30,7 +30,7 @@ export const JOURNAL_MUTATIONS = [
   },
   {
     name: 'journal-whole-without-its-mark',
-    breaks: 'I31: a life of everysec is whole only when it was stopped',
+    breaks: 'I31: with everysec, a journal is complete only after a clean stop',
     file: 'src/actors/ecc/disk/journal.ts',
     find: 'isWhole: marksWhole }',
     put: 'isWhole: true }',
@@ -52,7 +52,7 @@ export const JOURNAL_MUTATIONS = [
   },
   {
     name: 'journal-given-up-by-an-old-map',
-    breaks: 'I31: maps that name forgotten lives decide nothing',
+    breaks: 'I31: maps that name forgotten incarnations decide nothing',
     file: 'src/core/replication/journal-replay.ts',
     find: 'Math.max(finished.mapIndex, mapIndex)',
     put: 'finished.mapIndex',

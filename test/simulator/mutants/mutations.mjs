@@ -145,7 +145,7 @@ export const MUTATIONS = [
   },
   {
     name: 'deadline-means-not-done',
-    breaks: 'a write whose time has run out under way has an unknown outcome',
+    breaks: 'a write that times out in flight has an unknown outcome',
     file: 'src/actors/data/request-router.ts',
     find: "return new DcacheError('DEADLINE_EXCEEDED', message);",
     put: "return new DcacheError('NO_LEADER', message);",
@@ -159,7 +159,7 @@ export const MUTATIONS = [
   },
   {
     name: 'miss-kept-over-a-write',
-    breaks: 'I14: whoever writes to a key ends what was noted of its miss',
+    breaks: 'I14: any write to a key ends its recorded miss',
     file: 'src/core/store/noted-misses.ts',
     find: "else if (write.type !== 'get' && write.type !== 'inspect') this.forget(write.key);",
     put: '',
@@ -192,7 +192,7 @@ export const MUTATIONS = [
   },
   {
     name: 'membership-before-its-commit-is-durable',
-    breaks: 'whoever has applied a membership change knows it after a restart',
+    breaks: 'a node that has applied a membership change knows it after a restart',
     file: 'src/actors/raft-state-machine.ts',
     find: 'if (!this.write(() => this.log.commitDurably(change.index))) return false;',
     put: '',
@@ -221,7 +221,7 @@ export const MUTATIONS = [
   },
   {
     name: 'expiry-waits-for-the-wall-clock',
-    breaks: 'time goes on at its pace after the wall clock was ahead and has been set right',
+    breaks: 'log time keeps its pace after a wall clock that was ahead has been corrected',
     file: 'src/core/store/log/log-clock.ts',
     find: 'return Math.floor(this.lastMs);',
     put: 'return wallMs;',
@@ -303,7 +303,7 @@ export const MUTATIONS = [
   },
   {
     name: 'dictionary-forgotten-too-early',
-    breaks: 'I22: a node knows a dropped dictionary until it has applied what stands before the dropping',
+    breaks: 'I22: a node keeps a dropped dictionary until it has applied the entries before the drop',
     file: 'src/actors/compression/compression.ts',
     find: 'this.packer.take(dictionaries.list, dictionaries.open);',
     put: 'this.packer.take(dictionaries.list, dictionaries.open); this.onApplied(index);',
@@ -318,7 +318,7 @@ export const MUTATIONS = [
   },
   {
     name: 'turn-not-passed-on',
-    breaks: 'I24: when a waiter leaves with its turn, the next one gets a turn',
+    breaks: 'I24: when a woken waiter leaves, the next one is woken',
     file: 'src/service/waiting/wait-queues.ts',
     find: '} else if (this.hold?.entry === entry) this.passOn();',
     put: '} else if (this.hold?.entry === entry) this.hold.cancel();',
@@ -332,7 +332,7 @@ export const MUTATIONS = [
   },
   {
     name: 'events-told-by-whoever-leads',
-    breaks: 'I25: only the process that has proposed an entry tells its events',
+    breaks: 'I25: only the process that has proposed an entry publishes its events',
     file: 'src/actors/raft-mode/raft-router.ts',
     find: 'onApplied(this.ownTerms.has(entry.term))',
     put: 'onApplied(this.leads())',
@@ -340,7 +340,7 @@ export const MUTATIONS = [
   {
     name: 'long-script-deaf-to-changes',
     scenario: 'a write commits after a time-sliced script has read its key',
-    breaks: 'I27: a script that runs in turns begins anew when a key that it has seen changes',
+    breaks: 'I27: a time-sliced script restarts when a key that it has seen changes',
     file: 'src/actors/data/long-scripts.ts',
     find: 'if (this.inProgress?.script.isOvertaken === true) this.drop();',
     put: 'if (this.inProgress?.script.isOvertaken === true && !this.isReady) this.drop();',
@@ -365,7 +365,7 @@ export const MUTATIONS = [
     world: 'scripts',
     breaks: 'I39: the clock of a read-only script stops before the next expiry',
     file: 'src/actors/raft-mode/unlogged-scripts.ts',
-    find: 'store.isUpkeepDueAt(nowMs)',
+    find: 'store.isMaintenanceDueAt(nowMs)',
     put: 'false',
   },
   {

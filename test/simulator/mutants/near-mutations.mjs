@@ -24,7 +24,7 @@ export const NEAR_MUTATIONS = [
   {
     name: 'let-go-while-held',
     scenario: 'a primary hands over while a silent near cache holds its key',
-    breaks: 'I30 e: a node says that it has let go when no promise is in force',
+    breaks: 'I30 e: a node reports that it has stepped down only when no promise is in force',
     file: 'src/actors/ecc/local-group.ts',
     find: 'return isHeld ?',
     put: 'return false ?',
@@ -40,7 +40,7 @@ export const NEAR_MUTATIONS = [
   {
     name: 'recall-without-room-for-drift',
     scenario: 'a key is written while a silent near cache holds it',
-    breaks: 'I30 c: the primary waits with room for drift',
+    breaks: "I30 c: the primary's wait allows for drift",
     file: 'src/service/near/near-holds.ts',
     find: 'forMs * rules.drift',
     put: 'forMs',
@@ -48,7 +48,7 @@ export const NEAR_MUTATIONS = [
   {
     name: 'read-while-recalled',
     world: 'near',
-    breaks: 'I30 c: no read shows a change before its recall is over',
+    breaks: 'I30 c: no read shows a change before its recall has finished',
     file: 'src/actors/ecc/partition/partition-service.ts',
     find: 'if (this.deps.holds?.recalls.concern(tag) === true) return undefined;',
     put: '',
@@ -64,7 +64,7 @@ export const NEAR_MUTATIONS = [
   {
     name: 'lapsed-holder-not-told',
     world: 'near',
-    breaks: 'I30 c: who may renew is told of every recall',
+    breaks: 'I30 c: a client that may renew is notified of every recall',
     file: 'src/service/near/near-session.ts',
     find: "send({ type: 'recall', partition, tag });",
     put: "if (recall === undefined) return undefined; send({ type: 'recall', partition, tag });",

@@ -76,7 +76,7 @@ export const RETAINED_MUTATIONS = [
   },
   {
     name: 'rollback-waits-for-blocked-parity',
-    breaks: 'I62 c: data holders stand in for a parity holder that may never be ready',
+    breaks: 'I62 c: data holders substitute for a parity holder that may never be ready',
     scenario: 'a write that cannot commit blocks the newest copy',
     file: 'src/core/cluster/loss/retained-plan.ts',
     find: 'data.length > 0 && hasParityMember(group, k)',

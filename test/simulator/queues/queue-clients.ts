@@ -92,9 +92,9 @@ export class QueueClients {
     this.isStopped = true;
     if (this.workers === 0) return;
     await this.until('clients of the queue wait for an answer', () => this.atWork === waiting.size);
-    await this.until('the cluster is not whole', () => world.mode.disagreement() === undefined);
+    await this.until('the cluster is not fully redundant', () => world.mode.disagreement() === undefined);
     while (waiting.size > 0) {
-      await this.until('I24: a wait has no place at the node that leads its key', () => this.areAllInLine());
+      await this.until('I24: a blocked client is not queued at the primary of its key', () => this.areAllInLine());
       await this.untilTaken();
       await this.serveOne();
     }
@@ -132,7 +132,7 @@ export class QueueClients {
   }
 
   private untilTaken(): Promise<void> {
-    return this.until('I24: an element lies there while somebody waits', async (node) => {
+    return this.until('I24: an element is available while a client waits', async (node) => {
       return this.waiting.size === 0 || (await node.hasElements()) === false;
     });
   }
@@ -140,7 +140,7 @@ export class QueueClients {
   private areAllInLine(): boolean {
     return [...this.waiting].every(({ node }) => {
       const leader = this.nodeAt(leaderOfKey(node.proc.topology.current, QUEUE));
-      return leader?.proc.watch.takersOf(QUEUE) === this.waiting.size;
+      return leader?.proc.watch.consumersOf(QUEUE) === this.waiting.size;
     });
   }
 
@@ -230,7 +230,8 @@ export class QueueClients {
 
   private onExpired(key: string, host: string): void {
     if (!key.startsWith('brief ')) return;
-    if (this.expired.has(key)) this.world.invariants.fail('I25: an event is told at most once', `${key}, by ${host}`);
+    if (this.expired.has(key))
+      this.world.invariants.fail('I25: an event is published at most once', `${key}, by ${host}`);
     this.expired.add(key);
     this.world.reach.count('ends of keys told');
   }

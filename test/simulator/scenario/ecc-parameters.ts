@@ -6,7 +6,7 @@ import { type Persist, PERSISTS } from '../../../src/core/cluster/membership/mem
 import { partitionOfSlot, slotOf } from '../../../src/core/cluster/slots.js';
 import { minMemoryLimitBytes } from '../../../src/core/replication/memory/memory-reserve.js';
 import type { EvictionPolicy } from '../../../src/core/store/reclaim/eviction-policy.js';
-import { NO_CAP, type MemoryRules } from '../../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT, type MemoryRules } from '../../../src/core/store/reclaim/memory-cap.js';
 import { MAX_SEGMENTS, SegmentLayout } from '../../../src/core/store/segments/layout.js';
 import {
   ALL_STOPPED,
@@ -60,7 +60,7 @@ export interface EccParameters {
   readonly dataLinks: DataLinkParameters;
   /** The maximum duration of a rebuild in the codec pool. */
   readonly maxRebuildMs: number;
-  /** Bytes a second that a node sends to learners. */
+  /** The bytes per second that a node sends to learners. */
   readonly recoveryRate: number;
   /**
    * Who declares the loss in a run that exceeds the fault tolerance. It is undefined in other runs, which must not
@@ -70,7 +70,7 @@ export interface EccParameters {
   /** How long a node is down before its positions are reassigned, or 0 for never. */
   readonly replaceAfterMs: number;
   /** What nodes report about their positions: a multiple of their real memory, and this number of busy cores. */
-  readonly placeLoads: { readonly times: number; readonly processors: number };
+  readonly positionLoads: { readonly times: number; readonly processors: number };
   /** The number of zones, to which nodes are assigned round-robin. */
   readonly zones: number;
   /** The last nodes, which are not founders. They join as the founders' workers, or as announced nodes. */
@@ -78,7 +78,7 @@ export interface EccParameters {
   /** The number of initial nodes. */
   readonly groupsPerNode: number;
   /** Whether a pause also stops the machine's clock, so that leases prove nothing and reads are confirmed. */
-  readonly clocksStandStill: boolean;
+  readonly clocksPause: boolean;
 }
 
 const KIB = 1024;
@@ -163,13 +163,13 @@ export function drawEccParameters(draw: Draw): Parameters {
       groupsPerNode,
       replaceAfterMs: draw.one('replace after', 0, 400, 400, 1_500),
       zones: hasZones ? draw.one('how many zones', 2, 3, 3, 4) : 1,
-      placeLoads: draw.one(
+      positionLoads: draw.one(
         'what places cost',
         { times: 1, processors: 0 },
         { times: 10_000, processors: 1 },
         { times: 10_000, processors: 0 },
       ),
-      clocksStandStill: draw.percent('clocks stand still', 25),
+      clocksPause: draw.percent('clocks stand still', 25),
     },
   };
 }
@@ -361,8 +361,8 @@ function drawMemoryRules(draw: Draw, { k, m }: Code, layout: SegmentLayout): rea
   const maxBytes = Math.max(2 * MIB, minMemoryLimitBytes(shape));
   return draw.one<readonly MemoryRules[]>(
     'memory rules',
-    [NO_CAP],
-    [NO_CAP],
+    [NO_LIMIT],
+    [NO_LIMIT],
     [{ maxBytes, policy: 'noeviction' }],
     [
       { maxBytes, policy: 'noeviction' },

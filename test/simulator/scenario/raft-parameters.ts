@@ -1,5 +1,5 @@
 /** Draws the parameters of a run in Raft mode. */
-import { NO_CAP, type MemoryRules } from '../../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT, type MemoryRules } from '../../../src/core/store/reclaim/memory-cap.js';
 import { scheduledKindsOf } from '../fault-counts.js';
 import { drawAddresses } from './address-parameters.js';
 import type { Draw } from './draw.js';
@@ -81,7 +81,7 @@ export function drawRaftParameters(
     schedule: drawSchedule(draw, faults, nodes, { fromMs: 0, untilMs: safetyMs }),
     maxHopMs: drawHopMs(draw),
     ecc: undefined,
-    memoryRules: draw.one('memory rules', [NO_CAP], [NO_CAP], [SPACIOUS], [NO_CAP, TIGHT, SPACIOUS]),
+    memoryRules: draw.one('memory rules', [NO_LIMIT], [NO_LIMIT], [SPACIOUS], [NO_LIMIT, TIGHT, SPACIOUS]),
     store,
     // The Map store cannot read them.
     compresses: store === 'segments' && draw.percent('compression', 40),

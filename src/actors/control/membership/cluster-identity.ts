@@ -58,7 +58,7 @@ export class ClusterIdentity {
     return this.self;
   }
 
-  takePlace(enrollment: Enrollment): void {
+  enroll(enrollment: Enrollment): void {
     const { nodeId, mode } = this.self;
     const confState: ConfState = { ...EMPTY_CONF_STATE, voters: enrollment.founders };
     const clusterId = enrollment.type === 'joined' ? enrollment.clusterId : undefined;

@@ -62,8 +62,8 @@ export class JoinRequests {
     const before = this.inHand.get(nodeId);
     if (before?.incarnation === incarnation && before.replaces === replaces) return before.answer;
     if (before !== undefined || this.inHand.size >= LIMITS.maxNodes) {
-      const whose = before === undefined ? 'requests of other nodes' : `another request of a node named ${nodeId}`;
-      throw new DcacheError('OVERLOADED', `the leader is processing ${whose} to join; try again in a moment`);
+      const owner = before === undefined ? 'requests of other nodes' : `another request of a node named ${nodeId}`;
+      throw new DcacheError('OVERLOADED', `the leader is processing ${owner} to join; try again in a moment`);
     }
     const answer = this.deal(asking, replaces);
     this.inHand.set(nodeId, { incarnation, replaces, answer });

@@ -204,13 +204,13 @@ export class Membership {
     }
     this.admissions++;
     try {
-      return await this.givePlace(nodeIdentity, replaces);
+      return await this.assignPosition(nodeIdentity, replaces);
     } finally {
       this.admissions--;
     }
   }
 
-  private async givePlace(nodeIdentity: NodeIdentity, replaces: boolean): Promise<JoinAnswer> {
+  private async assignPosition(nodeIdentity: NodeIdentity, replaces: boolean): Promise<JoinAnswer> {
     const { members } = this.deps;
     const { nodeId, controlAddress, clientAddress, httpAddress, dataAddress, incarnation } = nodeIdentity;
     const { clusterId } = members;

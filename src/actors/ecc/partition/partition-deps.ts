@@ -56,12 +56,12 @@ export interface PartitionServiceDeps {
   onMemoryFreed(movedBytes: number, evictions: number): void;
   /** Called when a write is refused for lack of memory. */
   onRefused(): void;
-  /** Returns whether `shortage`, `diskTrouble` or `replicaRefusal` may report a problem. */
+  /** Returns whether `shortage`, `diskProblem` or `replicaRefusal` may report a problem. */
   isImpaired(): boolean;
   /** Returns the error for requests that cannot execute now, if waiting is futile. */
   shortage(): DcacheError | undefined;
   /** Returns the error for writes while only reads can be served. */
-  diskTrouble?(): DcacheError | undefined;
+  diskProblem?(): DcacheError | undefined;
   /** Returns the error for new writes while too few members are in sync (I64). */
   replicaRefusal?(): DcacheError | undefined;
   /** Returns whether a write could not be committed here and should wait for the next primary. */

@@ -49,7 +49,7 @@ export interface PartitionMaintenanceDeps extends Omit<RemoteMaintenanceDeps, 'm
 
 export class PartitionMaintenance {
   private readonly deps: PartitionMaintenanceDeps;
-  private readonly elsewhere: UpkeepElsewhere;
+  private readonly elsewhere: RemoteMaintenance;
   private readonly rest: ShrinkAtRest;
   private readonly compaction: StripeCompaction;
   /**
@@ -68,7 +68,7 @@ export class PartitionMaintenance {
     this.deps = deps;
     this.rest = new ShrinkAtRest(deps.primary, deps.scheduler);
     this.compaction = new StripeCompaction(deps);
-    this.elsewhere = new UpkeepElsewhere({ ...deps, mayChange: () => this.mayChange });
+    this.elsewhere = new RemoteMaintenance({ ...deps, mayChange: () => this.mayChange });
   }
 
   /** Whether background work may change the partition now. */
@@ -269,7 +269,7 @@ interface RemoteMaintenanceDeps {
  * No client reads expired values, so their segments are fetched at a rate at which the rebuild cost is negligible. When
  * memory is short (`relieve`), any segment that frees memory is fetched as fast as possible.
  */
-class UpkeepElsewhere {
+class RemoteMaintenance {
   private readonly deps: RemoteMaintenanceDeps;
   private isFetching = false;
   /** The time of the next expiry pass, on the scheduler's clock. */

@@ -37,7 +37,7 @@ export function partitionsToCut(group: LocalGroup, { k, routes, guarded }: Parti
           await routes.send({ type: 'count', partition: number }, LIMITS.defaultRequestTimeoutMs);
           checkRole();
         },
-        rebuild: (segment) => group.recovery.rebuild(position, [segment], 'patient'),
+        rebuild: (segment) => group.recovery.rebuild(position, [segment], 'background'),
       },
     };
   });

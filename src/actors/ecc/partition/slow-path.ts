@@ -33,7 +33,7 @@ import { PartitionScripts } from './partition-scripts.js';
 
 export class SlowPath {
   /** The partition's background maintenance. */
-  readonly upkeep: PartitionMaintenance;
+  readonly maintenance: PartitionMaintenance;
   readonly flushes: PartitionFlush;
   readonly locks: PartitionLocks;
   readonly reservations: ReservationWaits;
@@ -78,7 +78,7 @@ export class SlowPath {
       change: (work) => service.change(work),
       resume: (pending) => this.attempt(pending),
     });
-    this.upkeep = new PartitionMaintenance({
+    this.maintenance = new PartitionMaintenance({
       position,
       primary,
       repacking,
@@ -109,7 +109,7 @@ export class SlowPath {
   /** Releases the resources of settled requests, and finishes the transactions that they or a failure have left. */
   forgetSettled(): void {
     this.locks.forgetSettled();
-    if (!this.upkeep.mayChange) return;
+    if (!this.maintenance.mayChange) return;
     this.uploads.dropSettled();
     this.resolver.step();
     this.participant.step();
@@ -132,7 +132,7 @@ export class SlowPath {
     const mayChange = isWrite(request) || request.type === 'scan';
     // A new primary serves no reads either before it has committed what it inherited.
     const needsDisk = isWrite(request) || !primary.serving;
-    const refusal = needsDisk && !this.service.isDraining ? this.deps.diskTrouble?.() : undefined;
+    const refusal = needsDisk && !this.service.isDraining ? this.deps.diskProblem?.() : undefined;
     if (refusal !== undefined) return pending.failed(refusal);
     const isHeldUp =
       isWrite(request) && (primary.isFull || this.deps.shortage() !== undefined || this.deps.isDiskStuck?.() === true);
@@ -225,7 +225,7 @@ export class SlowPath {
 
   private scan(pending: PendingRequest, request: ScanRequest): void {
     const { primary, decisions, clock } = this.deps;
-    this.upkeep.step(); // A key that the scan omits as expired must be gone for a later primary too (I2).
+    this.maintenance.step(); // A key that the scan omits as expired must be gone for a later primary too (I2).
     try {
       const { records } = this.service;
       const needs = pageNeeds(primary.store, request, records.countOf(pending));

@@ -160,7 +160,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
     );
   }
 
-  areTogether(a: Uint8Array, b: Uint8Array): boolean {
+  areColocated(a: Uint8Array, b: Uint8Array): boolean {
     return this.deps.routes.numberOf(a) === this.deps.routes.numberOf(b);
   }
 
@@ -209,9 +209,9 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
     return {
       random: () => prng.uint32() / 2 ** 32,
       isGuessing: () => this.keys.hasMisses,
-      areTogether: (a, b) => this.areTogether(a, b),
+      areColocated: (a, b) => this.areColocated(a, b),
       skewOf: (key) => this.skewOf(key),
-      takersOf: (key) => this.keys.takersOf(key),
+      consumersOf: (key) => this.keys.consumersOf(key),
       reservedMs: (key) => this.keys.reservedMs(key),
     };
   }

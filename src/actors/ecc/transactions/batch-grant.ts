@@ -9,7 +9,7 @@ import { ByteWriter } from '../../../base/byte-writer.js';
 import { toLatin1 } from '../../../base/bytes.js';
 import { LargeMap } from '../../../base/large-map.js';
 import { ITEMS_PER_PIECE, type Paced } from '../../../base/paced.js';
-import { BATCH_NOTE_SIGN, type Note, type Notes } from '../../../core/replication/notes.js';
+import { BATCH_NOTE_TAG, type Note, type Notes } from '../../../core/replication/notes.js';
 import { ALL_DATABASES, databaseOf } from '../../../core/store/databases.js';
 import { NO_EFFECTS, readKeys, writeKeys } from '../../../core/store/log/effects.js';
 import { decodePiece } from '../../../core/store/staged/pieces.js';
@@ -71,7 +71,7 @@ export class BatchGrant {
 
 /** Returns the name of a piece's note or, without a number, that of the batch's head. */
 export function batchNoteName(id: string, number: number | '' = ''): string {
-  return `${id}${BATCH_NOTE_SIGN}${number}`;
+  return `${id}${BATCH_NOTE_TAG}${number}`;
 }
 
 /** Returns the intent that makes a grant with pieces count as prepared. Its one key routes the outcome. */
@@ -83,7 +83,7 @@ export function* inheritedBatches({
   all,
 }: Notes): Generator<{ readonly id: string; readonly intent: Intent; readonly batch: BatchGrant }, void> {
   for (const [name, { bytes }] of all) {
-    if (!name.endsWith(BATCH_NOTE_SIGN)) continue;
+    if (!name.endsWith(BATCH_NOTE_TAG)) continue;
     const id = name.slice(0, -1);
     const reader = new ByteReader(bytes);
     const intent = intentOfBatch(reader.lengthAndBytes(), readKeys(reader));

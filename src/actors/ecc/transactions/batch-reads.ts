@@ -133,15 +133,15 @@ export class BatchReads {
     );
   }
 
-  private lock(grant: Grant, key: Uint8Array, terms: Omit<SnapshotTerms, 'takers'>): KeySnapshot | undefined {
+  private lock(grant: Grant, key: Uint8Array, terms: Omit<SnapshotTerms, 'consumers'>): KeySnapshot | undefined {
     const { primary, decisions, holds, watch } = this.deps.partition;
     grant.batch?.add(key);
     if (grant.mode === 'write') holds?.onChanged(key);
     const { nowMs, maxBytes, horizonMs } = terms;
-    const takers = watch?.takersOf(key) ?? 0;
+    const consumers = watch?.consumersOf(key) ?? 0;
     return (
-      trySnapshotOfString(primary.store, key, maxBytes, takers) ??
-      snapshotOf(decisions, key, { nowMs, maxBytes, horizonMs, takers, reservedMs: watch?.reservedMs(key) })
+      trySnapshotOfString(primary.store, key, maxBytes, consumers) ??
+      snapshotOf(decisions, key, { nowMs, maxBytes, horizonMs, consumers, reservedMs: watch?.reservedMs(key) })
     );
   }
 }

@@ -130,7 +130,7 @@ export class BatchWrites {
     const { primary, decisions, clock } = partition;
     const { batch, indexes } = applying;
     if (service.hasEnded) return releaseRecords(applying);
-    if (!primary.serving || service.isDraining || partition.diskTrouble?.() !== undefined)
+    if (!primary.serving || service.isDraining || partition.diskProblem?.() !== undefined)
       return this.later(applying, RETRY_MS);
     if (primary.isFull || (indexes.at(-MAX_UNCOMMITTED_STEPS) ?? 0) > primary.commitIndex)
       return this.later(applying, POLL_MS);

@@ -14,7 +14,7 @@ import {
   writeKeys,
 } from '../../../core/store/log/effects.js';
 import type { KeyRequest, KvRequest } from '../../../core/store/requests.js';
-import { isMessage, isScripted, MESSAGE_SIGN, type ScriptedTransaction } from '../../../core/store/scripts.js';
+import { isMessage, isScripted, MESSAGE_TAG, type ScriptedTransaction } from '../../../core/store/scripts.js';
 import { type PlannedPiece, readPlannedPiece, writePlannedPiece } from '../../../core/store/staged/pieces.js';
 
 /** `mark` only notes the state of keys. `read` also excludes writers, and `write` excludes every other request. */
@@ -80,7 +80,7 @@ export function isRepeatable(request: KvRequest): boolean {
 /** @param reads The inspects and gets of a lock message. The first is for `key`. */
 export function requestWith(message: Message, key: Uint8Array, reads?: readonly KeyRequest[]): ScriptedTransaction {
   const { type, id, token } = message;
-  const writer = new ByteWriter(SLAB.take(USUAL_BYTES)).uint8(MESSAGE_SIGN).uint8(TYPES.indexOf(type));
+  const writer = new ByteWriter(SLAB.take(USUAL_BYTES)).uint8(MESSAGE_TAG).uint8(TYPES.indexOf(type));
   writer.lengthAndBytes(fromLatin1(id)).varint(token.epoch).varint(token.serial);
   if (type === 'lock') writer.uint8(MODES.indexOf(message.mode)).varint(message.ageMs).lengthAndBytes(message.homeKey);
   if (type === 'lock' && message.horizonMs !== undefined) writer.varint(message.horizonMs);

@@ -123,11 +123,11 @@ export class Participant {
         continue;
       }
       const maxBytes = response.length < MAX_UNASKED_BYTES ? UNASKED_BYTES[grant.mode] : 0;
-      const takers = watch?.takersOf(key) ?? 0;
+      const consumers = watch?.consumersOf(key) ?? 0;
       const snapshot =
-        trySnapshotOfString(store, key, maxBytes, takers) ??
-        snapshotOf(decisions, key, { nowMs, maxBytes, takers, reservedMs: watch?.reservedMs(key) });
-      writeSnapshot(response, snapshot, takers > 0 && this.deps.partition.features().reservations);
+        trySnapshotOfString(store, key, maxBytes, consumers) ??
+        snapshotOf(decisions, key, { nowMs, maxBytes, consumers, reservedMs: watch?.reservedMs(key) });
+      writeSnapshot(response, snapshot, consumers > 0 && this.deps.partition.features().reservations);
       const { version = 0, expiresAtMs = null } = snapshot ?? {};
       locks.table.add(grant, { key, version, expiresAtMs, changeIndex: this.lastChangeOf(key) });
       if (grant.mode === 'write') holds?.onChanged(key);

@@ -4,7 +4,7 @@ import { removeNode } from '../../../net/grpc/cluster-client.js';
 import type { ClusterReport } from '../../../service/reports/cluster-report.js';
 import { faultToleranceOf, serviceStateOf } from '../../../service/reports/status/cluster-state.js';
 import { additionalWorkers, machineOf } from '../../../service/reports/status/machines.js';
-import { successorsOf, partOf, placesLeft, takersOf } from '../../../service/reports/status/node-positions.js';
+import { successorsOf, partOf, positionsLeft, takersOf } from '../../../service/reports/status/node-positions.js';
 import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags, type Connection } from '../../base-command.js';
 import { reportSource, type ReportSource } from '../../report-source.js';
@@ -71,7 +71,7 @@ export default class ClusterRemove extends BaseCommand {
         if (isMember(before, node) && !isMember(now, node)) return;
         if (error.code !== 'DEADLINE_EXCEEDED' || progressOf(now, leaving) === progressOf(seen, leaving)) throw error;
         seen = now;
-        this.advise(`${node} still holds ${placesLeft(now, ...leaving)} shard positions ...`);
+        this.advise(`${node} still holds ${positionsLeft(now, ...leaving)} shard positions ...`);
       }
     }
   }
@@ -113,12 +113,12 @@ function progressOf(report: ClusterReport, leaving: readonly string[]): string {
   const sent = report.nodes
     .flatMap(({ ecc }) => ecc?.transfers ?? [])
     .reduce((sum, { doneBytes }) => sum + doneBytes, 0);
-  return `${placesLeft(report, ...leaving)} ${sent}`;
+  return `${positionsLeft(report, ...leaving)} ${sent}`;
 }
 
 function whatIsNext(before: ClusterReport, after: ClusterReport, leaving: readonly string[]): string {
-  if (placesLeft(before, ...leaving) === 0) return 'it held no shard positions: no data has to move';
-  if (placesLeft(after, ...leaving) === 0) {
+  if (positionsLeft(before, ...leaving) === 0) return 'it held no shard positions: no data has to move';
+  if (positionsLeft(after, ...leaving) === 0) {
     const caveat = faultToleranceOf(after).zonesMayFail === 0 ? ', but no whole zone may fail' : '';
     return `its shards have moved to other nodes: redundancy is intact${caveat}`;
   }
@@ -128,10 +128,10 @@ function whatIsNext(before: ClusterReport, after: ClusterReport, leaving: readon
       'shows what to do next'
     );
   }
-  const { nodes, withoutRoom } = successorsOf(after, ...leaving);
-  if (withoutRoom > 0) {
+  const { nodes, withoutCapacity } = successorsOf(after, ...leaving);
+  if (withoutCapacity > 0) {
     return (
-      `${withoutRoom} of its shard positions are unassigned, because no node has enough free memory: raise ` +
+      `${withoutCapacity} of its shard positions are unassigned, because no node has enough free memory: raise ` +
       'the limit (`dcache cluster config maxmemory SIZE`), or add a node (`dcache cluster add`)'
     );
   }

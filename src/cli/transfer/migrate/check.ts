@@ -12,7 +12,7 @@ import { decodeDump, DumpError } from '../../../redis/rdb/dump-format.js';
 import { LIBRARY_PREFIX } from '../../../redis/scripts/functions/library.js';
 import type { ClusterReport } from '../../../service/reports/cluster-report.js';
 import type { Progress } from '../../output/progress.js';
-import type { Question, RedisConnection } from '../redis-source/connection.js';
+import type { RedisCall, RedisConnection } from '../redis-source/connection.js';
 import { type Primaries, scanKeys } from '../redis-source/primaries.js';
 import { replyProblem } from '../redis-source/problems.js';
 import { problemOf } from '../redis-source/read-strings.js';
@@ -96,7 +96,7 @@ export class SourceCheck {
       if (database >= DATABASES && redis.topology.address.database === undefined)
         problems.add(`database ${database} has keys, and dcache has databases 0 to ${DATABASES - 1}`);
       await connection.select(database);
-      for await (const keys of scanKeys((question) => connection.askOne(question))) {
+      for await (const keys of scanKeys((redisCall) => connection.askOne(redisCall))) {
         await this.measure(connection, keys);
         progress.update(this.keys, `${this.keys} keys`);
       }
@@ -156,7 +156,7 @@ export class SourceCheck {
   private async measure(connection: RedisConnection, keys: readonly Buffer[]): Promise<void> {
     const types = await connection.ask(keys.map((key) => ['type', key]));
     const sizes = await connection.ask(
-      keys.map((key, i): Question => (types[i] === 'string' ? ['strlen', key] : ['memory', 'USAGE', key])),
+      keys.map((key, i): RedisCall => (types[i] === 'string' ? ['strlen', key] : ['memory', 'USAGE', key])),
     );
     for (const [i, key] of keys.entries()) {
       const [reply, size] = [types[i], sizes[i]];

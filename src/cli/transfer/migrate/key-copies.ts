@@ -3,7 +3,7 @@ import { DcacheError } from '../../../base/errors.js';
 import type { LeftOut } from '../../../base/left-out.js';
 import { LIMITS } from '../../../base/limits.js';
 import { COLLECTIONS } from '../../../core/store/collection.js';
-import type { Question, RedisConnection } from '../redis-source/connection.js';
+import type { RedisCall, RedisConnection } from '../redis-source/connection.js';
 import { memoryUsageOf } from '../redis-source/key-sizes.js';
 import { replyProblem } from '../redis-source/problems.js';
 import type { SourceKey } from './replayer.js';
@@ -88,10 +88,10 @@ export async function installCopies(
   copies: readonly KeyCopy[],
   leftOut: LeftOut,
 ): Promise<void> {
-  const questions = copies.map(({ key, dump, expiresAtMs }): Question =>
+  const redisCalls = copies.map(({ key, dump, expiresAtMs }): RedisCall =>
     dump === null ? ['del', key] : ['restore', key, expiresAtMs, dump, 'REPLACE', 'ABSTTL'],
   );
-  const replies = await target.ask(database, questions);
+  const replies = await target.ask(database, redisCalls);
   for (const [i, { key, type, dump }] of copies.entries()) {
     const reply = replies[i];
     if (!(reply instanceof Error) || dump === null) continue;

@@ -7,10 +7,10 @@ import { DcacheError } from '../../../base/errors.js';
 import { finished } from '../../../base/paced.js';
 import { ExternalSort } from '../../../redis/scratch/external-sort.js';
 import type { ScratchSpace } from '../../../redis/scratch/scratch.js';
-import type { Question } from '../redis-source/connection.js';
+import type { RedisCall } from '../redis-source/connection.js';
 import { fieldIn } from '../redis-source/topology.js';
 
-export type AskAll = (questions: readonly Question[]) => Promise<unknown[]>;
+export type AskAll = (redisCalls: readonly RedisCall[]) => Promise<unknown[]>;
 
 export interface KeyDigest {
   /** The reply to TYPE. */
@@ -21,7 +21,7 @@ export interface KeyDigest {
 }
 
 /** Yields commands, and receives their replies. */
-type Reads<Result = void> = Generator<Question, Result, unknown>;
+type Reads<Result = void> = Generator<RedisCall, Result, unknown>;
 
 /** The first page is short, because its elements may be large. Later ones aim at `PAGE_BYTES`. */
 const FIRST_PAGE_ITEMS = 16;
@@ -40,17 +40,17 @@ export async function digestsOf(
 ): Promise<readonly KeyDigest[]> {
   const digests: KeyDigest[] = [];
   const share = { ...scratch, memoryBytes: scratch.memoryBytes / 8 };
-  let running = keys.map((key, index): Reader => ({ index, reads: digestOf(key, share), question: ['ping'] }));
+  let running = keys.map((key, index): Reader => ({ index, reads: digestOf(key, share), redisCall: ['ping'] }));
   const advance = (reader: Reader, reply: unknown): boolean => {
     const step = reader.reads.next(reply);
     if (step.done === true) digests[reader.index] = step.value;
-    else reader.question = step.value;
+    else reader.redisCall = step.value;
     return step.done !== true;
   };
   running = running.filter((reader) => advance(reader, undefined));
   for (let steps = 0; running.length > 0; steps++) {
     const asking = steps < SHARED_STEPS ? running : running.slice(0, LARGE_KEYS);
-    const replies = await ask(asking.map(({ question }) => question));
+    const replies = await ask(asking.map(({ redisCall }) => redisCall));
     running = running.filter((reader, i) => i >= asking.length || advance(reader, replies[i]));
   }
   return digests;
@@ -60,7 +60,7 @@ interface Reader {
   readonly index: number;
   readonly reads: Reads<KeyDigest>;
   /** The command whose reply it waits for. */
-  question: Question;
+  redisCall: RedisCall;
 }
 
 /** Returns how many elements to request after a page of `count`, which had these items. */
@@ -75,7 +75,7 @@ function bytesIn(item: unknown): number {
 
 class KeyChanged extends Error {}
 
-function* call<Reply>(...words: Question): Reads<Reply> {
+function* call<Reply>(...words: RedisCall): Reads<Reply> {
   const reply = yield ['callBuffer', ...words];
   if (!(reply instanceof Error)) return reply as Reply;
   if (/^(?:WRONGTYPE|NOGROUP|ERR no such key)/.test(reply.message)) throw new KeyChanged();
@@ -187,7 +187,7 @@ function* readStream(key: Buffer, hash: Hash): Reads {
 }
 
 function* eachEntry(
-  pageFrom: (id: string, count: number) => Question,
+  pageFrom: (id: string, count: number) => RedisCall,
   visit: (entry: readonly unknown[]) => void,
 ): Reads {
   for (let from = '-', count = FIRST_PAGE_ITEMS; ;) {

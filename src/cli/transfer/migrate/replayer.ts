@@ -10,7 +10,7 @@ import { hasArity } from '../../../redis/exec/definition/command.js';
 import { keysAmong } from '../../../redis/exec/definition/key-arguments.js';
 import type { ReplayCommand } from '../../../redis/rdb/read-commands.js';
 import type { Connection } from '../../base-command.js';
-import type { Question } from '../redis-source/connection.js';
+import type { RedisCall } from '../redis-source/connection.js';
 import { type MapExpiry, rewriteExpiry } from './compat/rewrite-expiry.js';
 import { changesNothing, clientFormOf, wordAt } from './log-forms.js';
 import { isTransient, Target } from './target.js';
@@ -124,25 +124,25 @@ export class Replayer {
 
   private async sendIdempotent({ name, args, database }: Write): Promise<unknown> {
     const { target, onlyDatabase } = this.deps;
-    let question = questionOf(args);
-    if (name === 'flushall' && onlyDatabase !== undefined) question = ['flushdb'];
+    let redisCall = redisCallOf(args);
+    if (name === 'flushall' && onlyDatabase !== undefined) redisCall = ['flushdb'];
     if (name === 'function' && wordAt(args, 1) === 'load')
-      question = ['call', 'FUNCTION', 'LOAD', 'REPLACE', args.slice(-1)];
-    return (await target.ask(this.targetOf(database) ?? 0, [question]))[0];
+      redisCall = ['call', 'FUNCTION', 'LOAD', 'REPLACE', args.slice(-1)];
+    return (await target.ask(this.targetOf(database) ?? 0, [redisCall]))[0];
   }
 
   private async send(writes: readonly Write[]): Promise<void> {
     if (writes.length === 0) return;
     const { target, onReply, shift } = this.deps;
     const nowMs = Date.now();
-    const questions: Question[] = [];
+    const redisCalls: RedisCall[] = [];
     const targets = writes.map(({ database, args }, i) => {
-      if (database !== writes[i - 1]?.database) questions.push(['select', this.targetOf(database) ?? 0]);
+      if (database !== writes[i - 1]?.database) redisCalls.push(['select', this.targetOf(database) ?? 0]);
       const form = clientFormOf(args);
-      return questions.push(questionOf(shift === undefined ? form : rewriteExpiry(form, nowMs, shift))) - 1;
+      return redisCalls.push(redisCallOf(shift === undefined ? form : rewriteExpiry(form, nowMs, shift))) - 1;
     });
-    const replies = await target.send(questions);
-    const unselected = replies.find((reply, i) => questions[i]?.[0] === 'select' && reply instanceof Error);
+    const replies = await target.send(redisCalls);
+    const unselected = replies.find((reply, i) => redisCalls[i]?.[0] === 'select' && reply instanceof Error);
     // Unless the connection broke, the commands behind it have run in the wrong database.
     if (unselected instanceof Error && !(unselected instanceof DcacheError))
       throw new DcacheError('OUTCOME_UNKNOWN', `SELECT failed (${unselected.message}); start again with --replace`);
@@ -150,7 +150,11 @@ export class Replayer {
   }
 }
 
-const questionOf = (args: readonly Buffer[]): Question => ['callBuffer', wordAt(args, 0).toUpperCase(), args.slice(1)];
+const redisCallOf = (args: readonly Buffer[]): RedisCall => [
+  'callBuffer',
+  wordAt(args, 0).toUpperCase(),
+  args.slice(1),
+];
 
 /** Returns the databases that a command names or runs in, or none if it concerns the whole server. */
 export function databasesOf({ name, args, database }: Write): readonly number[] {

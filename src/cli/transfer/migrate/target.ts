@@ -7,7 +7,7 @@ import { type Connection, parseDuration } from '../../base-command.js';
 import { credentialsOf } from '../../flags/credentials.js';
 import { reportSource, type ReportSource } from '../../report-source.js';
 import { Retries } from '../../retries.js';
-import { type Question, RedisConnection } from '../redis-source/connection.js';
+import { type RedisCall, RedisConnection } from '../redis-source/connection.js';
 import { type Serial, serial } from './serial.js';
 
 /** How long the cluster may be unavailable, which covers a failover. */
@@ -41,16 +41,16 @@ export class Target {
    * Sends commands at most once, and returns their replies. If the connection breaks, each reply is that error.
    * @throws DcacheError if the cluster is full or denies a command, since all later ones would fail too.
    */
-  async send(questions: readonly Question[]): Promise<unknown[]> {
+  async send(redisCalls: readonly RedisCall[]): Promise<unknown[]> {
     // The node may have closed an idle connection (the setting `timeout`), or failed since the last call.
     if (this.connection?.isClosed === true) this.close();
     const connection = (this.connection ??= await retrying(() => this.connect()));
     let replies: unknown[];
     try {
-      replies = await connection.ask(questions);
+      replies = await connection.ask(redisCalls);
     } catch (error) {
       if (!isTransient(error)) throw error;
-      replies = questions.map(() => error);
+      replies = redisCalls.map(() => error);
     }
     // The node may be cut off from the others.
     if (replies.some(isTransient)) this.close();
@@ -63,9 +63,9 @@ export class Target {
   }
 
   /** Works like `send` for idempotent commands, which are repeated until the cluster has answered them all. */
-  ask(database: number, questions: readonly Question[]): Promise<unknown[]> {
+  ask(database: number, redisCalls: readonly RedisCall[]): Promise<unknown[]> {
     return retrying(async () => {
-      const replies = await this.send([['select', database], ...questions]);
+      const replies = await this.send([['select', database], ...redisCalls]);
       const failure = replies.find(isTransient);
       if (failure !== undefined) throw new DcacheError('UNREACHABLE', `dcache is unavailable: ${failure.message}`);
       return replies.slice(1);

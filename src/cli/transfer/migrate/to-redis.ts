@@ -9,7 +9,7 @@ import type { BackLengths } from '../../../redis/rdb/packed-lists.js';
 import type { Capture, CapturedKey, RdbFormat } from '../../../redis/rdb/write-rdb.js';
 import { needsActiveTimes } from '../../../redis/rdb/write-streams.js';
 import type { Progress } from '../../output/progress.js';
-import type { Question, RedisConnection } from '../redis-source/connection.js';
+import type { RedisCall, RedisConnection } from '../redis-source/connection.js';
 import type { Primaries } from '../redis-source/primaries.js';
 
 const BATCH_KEYS = 2_000;
@@ -30,16 +30,16 @@ const PROBE_BYTES = 16_378;
 interface Restore {
   readonly database: number;
   readonly key: Buffer;
-  readonly question: Question;
+  readonly redisCall: RedisCall;
 }
 
 /** Deletes what the copy replaces: the database that the address names, or else all keys and functions. */
 export async function clearRedis(redis: Primaries): Promise<void> {
   const isWhole = redis.topology.address.database === undefined;
-  const questions: Question[] = [[isWhole ? 'flushall' : 'flushdb', 'ASYNC']];
-  if (isWhole && (await redis.libraries()).size > 0) questions.push(['call', 'FUNCTION', 'FLUSH']);
+  const redisCalls: RedisCall[] = [[isWhole ? 'flushall' : 'flushdb', 'ASYNC']];
+  if (isWhole && (await redis.libraries()).size > 0) redisCalls.push(['call', 'FUNCTION', 'FLUSH']);
   for (const connection of redis.connections)
-    for (const reply of await connection.ask(questions)) if (reply instanceof Error) throw refusal(connection, reply);
+    for (const reply of await connection.ask(redisCalls)) if (reply instanceof Error) throw refusal(connection, reply);
 }
 
 /** Returns the number of keys written. If the address names a database, database 0 is written to it, and no other. */
@@ -71,9 +71,9 @@ export async function copyToRedis(
       continue;
     }
     if (format === 'redis7') reportLosses(captured, key, leftOut);
-    const question: Question = ['restore', key, captured.expiresAtMs ?? 0, payload, 'REPLACE', 'ABSTTL'];
+    const redisCall: RedisCall = ['restore', key, captured.expiresAtMs ?? 0, payload, 'REPLACE', 'ABSTTL'];
     bytes += payload.length;
-    if (batch.push({ database: only ?? captured.database, key, question }) < BATCH_KEYS && bytes < BATCH_BYTES)
+    if (batch.push({ database: only ?? captured.database, key, redisCall }) < BATCH_KEYS && bytes < BATCH_BYTES)
       continue;
     written += await send(redis, batch.splice(0), leftOut);
     bytes = 0;
@@ -81,7 +81,7 @@ export async function copyToRedis(
   }
   written += await send(redis, batch, leftOut);
   for (const code of capture.libraries) {
-    const load: Question = ['call', 'FUNCTION', 'LOAD', 'REPLACE', Buffer.from(code, 'latin1')];
+    const load: RedisCall = ['call', 'FUNCTION', 'LOAD', 'REPLACE', Buffer.from(code, 'latin1')];
     const replies = await Promise.all(redis.connections.map((connection) => connection.ask([load])));
     const failure = replies.flat().find((reply) => reply instanceof Error);
     if (failure !== undefined)
@@ -143,7 +143,7 @@ async function send(redis: Primaries, batch: readonly Restore[], leftOut: LeftOu
     for (const database of new Set(own.map((each) => each.database))) {
       const restores = own.filter((each) => each.database === database);
       const unselected = await connection.trySelect(database);
-      const replies = unselected === undefined ? await connection.ask(restores.map(({ question }) => question)) : [];
+      const replies = unselected === undefined ? await connection.ask(restores.map(({ redisCall }) => redisCall)) : [];
       for (const [i, { key }] of restores.entries()) {
         const reply = replies[i];
         if (unselected !== undefined) leftOut.add('database', key, `database ${database}: ${unselected.message}`);

@@ -4,7 +4,7 @@ import { DcacheError } from '../../../base/errors.js';
 import { DATABASES } from '../../../core/store/databases.js';
 import type { ScratchSpace } from '../../../redis/scratch/scratch.js';
 import type { Progress } from '../../output/progress.js';
-import type { Question } from '../redis-source/connection.js';
+import type { RedisCall } from '../redis-source/connection.js';
 import { type Keyspace, librariesIn, LIST_LIBRARIES, type Primaries, scanKeys } from '../redis-source/primaries.js';
 import { replyProblem } from '../redis-source/problems.js';
 import { type AskAll, digestsOf, type KeyDigest } from './key-digests.js';
@@ -50,8 +50,8 @@ export class Verifier {
   }
 
   private async compare({ connection, database }: Keyspace, ours: number): Promise<void> {
-    const askRedis: AskAll = (questions) => connection.ask(questions);
-    const askOurs: AskAll = (questions) => this.target.ask(ours, questions);
+    const askRedis: AskAll = (redisCalls) => connection.ask(redisCalls);
+    const askOurs: AskAll = (redisCalls) => this.target.ask(ours, redisCalls);
     const problemsOf = async (keys: readonly Buffer[]): Promise<(string | undefined)[]> => {
       if (ours >= DATABASES) return keys.map(() => 'dcache has no such database');
       const [expected, actual] = await Promise.all([
@@ -61,7 +61,7 @@ export class Verifier {
       return keys.map((_, i) => problemOf(expected[i], actual[i]));
     };
     await connection.select(database);
-    for await (const keys of scanKeys((question) => connection.askOne(question))) {
+    for await (const keys of scanKeys((redisCall) => connection.askOne(redisCall))) {
       const first = await problemsOf(keys);
       // A key may have expired between the two reads.
       const suspects = keys.filter((_, i) => first[i] !== undefined);
@@ -76,9 +76,9 @@ export class Verifier {
   }
 
   private async findExtra(ours: number, database: number): Promise<void> {
-    const exists = (key: Buffer): Question => ['exists', key];
-    const askOne = async (question: Question): Promise<unknown> => {
-      const [reply] = await this.target.ask(ours, [question]);
+    const exists = (key: Buffer): RedisCall => ['exists', key];
+    const askOne = async (redisCall: RedisCall): Promise<unknown> => {
+      const [reply] = await this.target.ask(ours, [redisCall]);
       if (reply instanceof Error) throw new DcacheError('INVALID_ARGUMENT', reply.message);
       return reply;
     };

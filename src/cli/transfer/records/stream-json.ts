@@ -66,7 +66,7 @@ function groupJson(group: Group, show: Show): Json {
 export function checkStoredStream(stored: readonly Field[]): boolean {
   const fields = finished(MemoryFields.of(stored));
   try {
-    if (new Stream(fields).isThere) return stampIn(fields.get(STATE_FIELD)) !== undefined;
+    if (new Stream(fields).exists) return stampIn(fields.get(STATE_FIELD)) !== undefined;
   } catch (error) {
     if (!(error instanceof MalformedBytes)) throw error;
   }

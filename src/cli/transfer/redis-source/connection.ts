@@ -6,7 +6,7 @@ import { nameOf, type RedisAddress } from './address.js';
 import { connectionProblem, replyProblem } from './problems.js';
 
 /** An ioredis method name and its arguments. Methods whose names end in Buffer return bytes. */
-export type Question = readonly [method: string, ...args: (string | number | Buffer | readonly Buffer[])[]];
+export type RedisCall = readonly [method: string, ...args: (string | number | Buffer | readonly Buffer[])[]];
 
 interface OpenOptions {
   readonly tls?: ConnectionOptions;
@@ -67,9 +67,9 @@ export class RedisConnection {
   }
 
   /** Returns the replies in request order, with an Error for each error reply. Rejects if the connection closes. */
-  async ask(questions: readonly Question[]): Promise<unknown[]> {
-    if (questions.length === 0) return [];
-    const results = (await this.redis.pipeline(questions.map((question) => [...question])).exec()) ?? [];
+  async ask(redisCalls: readonly RedisCall[]): Promise<unknown[]> {
+    if (redisCalls.length === 0) return [];
+    const results = (await this.redis.pipeline(redisCalls.map((redisCall) => [...redisCall])).exec()) ?? [];
     return results.map(([error, reply]) => {
       if (error !== null && error.name !== 'ReplyError') this.fail(error);
       return error ?? reply;
@@ -77,8 +77,8 @@ export class RedisConnection {
   }
 
   /** Sends one request. An error reply also rejects, with a readable explanation. */
-  async askOne(question: Question): Promise<unknown> {
-    const [reply] = await this.ask([question]);
+  async askOne(redisCall: RedisCall): Promise<unknown> {
+    const [reply] = await this.ask([redisCall]);
     if (reply instanceof Error) throw replyProblem(this.name, reply);
     return reply;
   }

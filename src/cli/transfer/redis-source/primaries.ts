@@ -4,7 +4,7 @@ import { DcacheError } from '../../../base/errors.js';
 import { SLOT_COUNT, slotOf } from '../../../core/cluster/slots.js';
 import { DATABASES } from '../../../core/store/databases.js';
 import { nameOf } from './address.js';
-import type { Question, RedisConnection } from './connection.js';
+import type { RedisCall, RedisConnection } from './connection.js';
 import { fieldIn, type Shard, type Topology } from './topology.js';
 
 /** One database of one primary. */
@@ -91,7 +91,7 @@ export class Primaries {
   }
 }
 
-export const LIST_LIBRARIES: Question = ['callBuffer', 'FUNCTION', 'LIST', 'WITHCODE'];
+export const LIST_LIBRARIES: RedisCall = ['callBuffer', 'FUNCTION', 'LIST', 'WITHCODE'];
 
 export function librariesIn(reply: unknown): ReadonlyMap<string, Buffer> {
   const all: unknown[] = Array.isArray(reply) ? reply : [];
@@ -99,7 +99,7 @@ export function librariesIn(reply: unknown): ReadonlyMap<string, Buffer> {
 }
 
 /** Yields the pages of a whole SCAN. */
-export async function* scanKeys(askOne: (question: Question) => Promise<unknown>): AsyncGenerator<readonly Buffer[]> {
+export async function* scanKeys(askOne: (redisCall: RedisCall) => Promise<unknown>): AsyncGenerator<readonly Buffer[]> {
   let cursor = '0';
   do {
     const [next, keys] = (await askOne(['scanBuffer', cursor, 'COUNT', PAGE_KEYS])) as [Buffer, Buffer[]];

@@ -16,7 +16,7 @@ import { EncodedValue } from '../../../redis/rdb/encoded-value.js';
 import { RdbWriter } from '../../../redis/rdb/rdb-writer.js';
 import { Scratch, type ScratchSpace } from '../../../redis/scratch/scratch.js';
 import { type Content, contentOf, DECODED_AT_ONCE_BYTES } from '../records/encoded-records.js';
-import type { Question, RedisConnection } from './connection.js';
+import type { RedisCall, RedisConnection } from './connection.js';
 import { memoryUsageOf } from './key-sizes.js';
 import { scanKeys } from './primaries.js';
 import { replyProblem } from './problems.js';
@@ -50,10 +50,10 @@ export async function* readStrings(
   scratch: ScratchSpace,
 ): AsyncGenerator<StringGroup, void, undefined> {
   let looked = 0;
-  for await (const keys of scanKeys((question) => connection.askOne(question))) {
+  for await (const keys of scanKeys((redisCall) => connection.askOne(redisCall))) {
     looked += keys.length;
     const collections: OneCollection[] = [];
-    const first = (key: Buffer): Question => ['getrangeBuffer', key, 0, FIRST_BYTES - 1];
+    const first = (key: Buffer): RedisCall => ['getrangeBuffer', key, 0, FIRST_BYTES - 1];
     const begun = await readValues(connection, keys, leftOut, collections, first);
     // An empty reply means an empty value or a key that has just expired.
     const isWhole = ({ value }: RedisString): boolean => value.length > 0 && value.length < FIRST_BYTES;
@@ -108,11 +108,11 @@ async function readValues(
   keys: readonly Buffer[],
   leftOut: LeftOut,
   collections: OneCollection[],
-  ask: (key: Buffer) => Question,
+  ask: (key: Buffer) => RedisCall,
 ): Promise<readonly RedisString[]> {
   const askedAtMs = performance.now();
   // The TTL is read first, so a key that is overwritten in between may expire early, but never becomes permanent.
-  const replies = await connection.ask(keys.flatMap((key): Question[] => [['pttl', key], ask(key)]));
+  const replies = await connection.ask(keys.flatMap((key): RedisCall[] => [['pttl', key], ask(key)]));
   const strings: RedisString[] = [];
   const ofOtherTypes: Buffer[] = [];
   for (const [i, key] of keys.entries()) {

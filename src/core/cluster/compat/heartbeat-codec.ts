@@ -90,7 +90,7 @@ export function encodeHeartbeatReply(reply: HeartbeatReply): Uint8Array<ArrayBuf
   const writer = new ByteWriter().uint8(FORMAT).varint(reply.incarnation).varint(reply.sequence);
   writer.varint(reply.exceptGroups.length > 0 ? 0 : reply.leaseMs).varint(reply.mapIndex);
   writeEpochs(writer, reply.letGo);
-  writeList(writer, reply.troubles, (trouble) => writeUnavailableGroup(writer, trouble));
+  writeList(writer, reply.troubles, (unavailable) => writeUnavailableGroup(writer, unavailable));
   writeEpochs(writer, reply.handOver);
   return writer
     .uint8(reply.leaveRefused ? 1 : 0)

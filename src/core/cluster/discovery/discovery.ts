@@ -41,7 +41,7 @@ export interface DiscoveryContext {
   /** The Raft id of the leader, or 0. */
   readonly leader: number;
   /** The factor by which Raft currently stretches its timeouts on an overloaded machine. */
-  readonly patience: number;
+  readonly timeoutFactor: number;
   readonly members: Pick<Members, 'list' | 'founders'>;
   readonly connected: Pick<ReadonlySet<number>, 'has'>;
 }
@@ -128,7 +128,7 @@ export class Discovery {
   poll(context: DiscoveryContext): DiscoveryOutput {
     const { report } = this;
     if (report === undefined) return NOTHING;
-    this.timeoutTicks = this.intervalTicks * context.patience;
+    this.timeoutTicks = this.intervalTicks * context.timeoutFactor;
     for (const { raftId, nodeId } of context.members.list) {
       if (context.connected.has(raftId)) this.connectedTicks.set(nodeId, this.now);
     }

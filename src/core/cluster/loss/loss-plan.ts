@@ -71,9 +71,9 @@ export function unavailableGroupsOf(
   groups: readonly Group[] = all,
 ): readonly UnavailableGroup[] {
   return groups.flatMap((group) => {
-    const trouble = unavailabilityOf(group, k, observed);
+    const unavailable = unavailabilityOf(group, k, observed);
     // A salvage is a failover, for which requests wait.
-    return trouble === undefined || isSalvageable(group, k, trouble, observed) ? [] : trouble;
+    return unavailable === undefined || isSalvageable(group, k, unavailable, observed) ? [] : unavailable;
   });
 }
 
@@ -107,8 +107,9 @@ export function isUndoDue(group: Group, k: number, observed: Observations): bool
 
 /** Returns undefined unless the group is lost, which includes damaged. */
 function lossOf(group: Group, k: number, observed: Observations): UnavailableGroup | undefined {
-  const trouble = unavailabilityOf(group, k, observed);
-  if (trouble !== undefined) return trouble.isLost && !isSalvageable(group, k, trouble, observed) ? trouble : undefined;
+  const unavailable = unavailabilityOf(group, k, observed);
+  if (unavailable !== undefined)
+    return unavailable.isLost && !isSalvageable(group, k, unavailable, observed) ? unavailable : undefined;
   if (!group.inSync.every((member) => incarnations(observed, member))) return undefined;
   const { id, epoch, inSync } = group;
   const isDamaged = inSync.some(({ nodeId }) =>
@@ -120,12 +121,12 @@ function lossOf(group: Group, k: number, observed: Observations): UnavailableGro
 /** Returns what declaring the loss of each lost group would do. */
 export function previewLosses(map: ClusterMap, observed: Observations): readonly LossPreview[] {
   return map.groups.flatMap((group) => {
-    const trouble = lossOf(group, map.k, observed);
-    return trouble === undefined ? [] : [previewLoss(group, map.k, trouble, observed)];
+    const unavailable = lossOf(group, map.k, observed);
+    return unavailable === undefined ? [] : [previewLoss(group, map.k, unavailable, observed)];
   });
 }
 
-function previewLoss(group: Group, k: number, trouble: UnavailableGroup, observed: Observations): LossPreview {
+function previewLoss(group: Group, k: number, unavailable: UnavailableGroup, observed: Observations): LossPreview {
   const survivors = group.inSync.filter((member) => !isGone(observed, member));
   const stays = (nodeId: NodeId): boolean => survivors.some((member) => member.nodeId === nodeId);
   const keepsIndexes = group.holders.slice(k).some(stays);
@@ -137,7 +138,7 @@ function previewLoss(group: Group, k: number, trouble: UnavailableGroup, observe
     return stays(holder) ? 'kept' : keepsIndexes ? 'decoded' : 'emptied';
   });
   const missing = dataHolders.filter((holder, position) => fates[position] === 'emptied' && !isAlive(observed, holder));
-  return { ...trouble, survivors, fates, missing, dataHolders, sources: rollBackSources(group, k, observed) };
+  return { ...unavailable, survivors, fates, missing, dataHolders, sources: rollBackSources(group, k, observed) };
 }
 
 /**
@@ -156,9 +157,9 @@ export function withRollBack(loss: LossPreview, joinIndexes: readonly number[] =
 
 /** Returns the command by which a lost group continues without a loss, if it can (I61). */
 export function planAvoidLoss({ k }: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
-  const trouble = unavailabilityOf(group, k, observed);
-  return trouble !== undefined && isSalvageable(group, k, trouble, observed)
-    ? planSalvage(group, trouble, observed)
+  const unavailable = unavailabilityOf(group, k, observed);
+  return unavailable !== undefined && isSalvageable(group, k, unavailable, observed)
+    ? planSalvage(group, unavailable, observed)
     : undefined;
 }
 
@@ -167,22 +168,22 @@ export function planAvoidLoss({ k }: ClusterMap, group: Group, observed: Observa
  * all preconditions hold.
  */
 export function planAcceptLoss(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
-  const trouble = lossOf(group, map.k, observed);
-  if (trouble === undefined) return undefined;
+  const unavailable = lossOf(group, map.k, observed);
+  if (unavailable === undefined) return undefined;
   const asked = observed.acceptedLosses.find(({ group: id, epoch }) => id === group.id && epoch === group.epoch);
-  if (asked === undefined && !isResetDue(group, map.k, trouble, observed)) return undefined;
-  const decided = withRollBack(previewLoss(group, map.k, trouble, observed), asked?.rollBackTo);
+  if (asked === undefined && !isResetDue(group, map.k, unavailable, observed)) return undefined;
+  const decided = withRollBack(previewLoss(group, map.k, unavailable, observed), asked?.rollBackTo);
   if (decided === undefined) return undefined;
   const { survivors, fates, missing, sources } = decided;
   const isUnheard = survivors.some((member) => !incarnations(observed, member));
   const leaves = group.inSync.filter((member) => !survivors.some((other) => sameMember(other, member)));
   const leasesRun = leaves.some((member) => !hasLeaseExpired(observed, group, member));
   if (isUnheard || leasesRun || missing.length > 0) return undefined;
-  const beginners = group.holders.slice(0, map.k).flatMap((nodeId, position) => {
+  const emptyMembers = group.holders.slice(0, map.k).flatMap((nodeId, position) => {
     const incarnation = observed.nodes.get(nodeId)?.incarnation;
     return fates[position] === 'emptied' && incarnation !== undefined ? [{ nodeId, incarnation }] : [];
   });
-  const command = { type: 'accept-loss', group: group.id, epoch: group.epoch, survivors, beginners } as const;
+  const command = { type: 'accept-loss', group: group.id, epoch: group.epoch, survivors, emptyMembers } as const;
   const promoted = sources.flatMap(({ ready }) => ready ?? []);
   if (promoted.length === 0) return command;
   const joinIndexes = promoted.map(({ learner }) => learner.joinIndex);

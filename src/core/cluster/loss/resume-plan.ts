@@ -24,7 +24,7 @@ import type { MapCommand, Succession } from '../map/map-commands.js';
 import {
   isAlive,
   isSucceededBy,
-  isTakenOut,
+  isRemoved,
   hasLeaseExpired,
   incarnations,
   mayLeave,
@@ -67,8 +67,8 @@ export function primariesToDisplace(map: ClusterMap, group: Group, observed: Obs
 /** Plans the rollback of a group for which `isUndoDue` holds. */
 export function planUndo({ k }: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   const successions = journalsToRollBackTo(observed, group, k).flatMap((member) => {
-    const heir = runningIncarnationOf(observed, member);
-    return heir === undefined ? [] : [{ member, heir }];
+    const successor = runningIncarnationOf(observed, member);
+    return successor === undefined ? [] : [{ member, successor }];
   });
   const mayStillAnswer = group.inSync.some((member) => !mayLeave(observed, group, k, member));
   if (mayStillAnswer || mayMoreCome(successions, observed)) return undefined;
@@ -98,8 +98,8 @@ function dueSuccessions(map: ClusterMap, group: Group, observed: Observations): 
 
 function successionsOf(members: readonly GroupMember[], group: Group, observed: Observations): readonly Succession[] {
   return members.flatMap((member) => {
-    const heir = successorOf(observed, group, member);
-    return heir === undefined ? [] : [{ member, heir }];
+    const successor = successorOf(observed, group, member);
+    return successor === undefined ? [] : [{ member, successor }];
   });
 }
 
@@ -125,6 +125,6 @@ function mayMoreCome(successions: readonly Succession[], observed: Observations)
 function areSurvivors({ groups, k }: ClusterMap, group: Group, observed: Observations): boolean {
   if (unavailabilityOf(group, k, observed)?.isLost !== true) return false;
   const isNeverSucceeded = (member: GroupMember): boolean =>
-    incarnations(observed, member) || (isTakenOut(observed, member.nodeId) && !isSucceededBy(observed, member));
+    incarnations(observed, member) || (isRemoved(observed, member.nodeId) && !isSucceededBy(observed, member));
   return groups.some(({ inSync }) => inSync.some(isNeverSucceeded));
 }

@@ -7,7 +7,7 @@ import type { RetainedPartition, RetainedReport, UnavailableGroup } from '../lea
 import { type Group, type GroupMember, inSyncMember, membersOf, shardPositionOf } from '../map/cluster-map.js';
 import { type CompleteLearner, declaredLearners } from '../map/complete-learners.js';
 import type { MapCommand } from '../map/map-commands.js';
-import { isAlive, isGone, isTakenOut, hasLeaseExpired, incarnations, type Observations } from '../map/observations.js';
+import { isAlive, isGone, isRemoved, hasLeaseExpired, incarnations, type Observations } from '../map/observations.js';
 import { successorOf } from './saved-copies.js';
 
 /** A retained copy to which orphaned partitions can be rolled back. */
@@ -24,9 +24,9 @@ interface Retainer {
 }
 
 /** Returns whether the group can continue from a surviving index, without an operator (I61). */
-export function isSalvageable(group: Group, k: number, trouble: UnavailableGroup, observed: Observations): boolean {
-  if (!trouble.isLost || trouble.silent.length > 0) return false;
-  const survivors = group.inSync.filter(({ nodeId }) => !trouble.over.includes(nodeId));
+export function isSalvageable(group: Group, k: number, unavailable: UnavailableGroup, observed: Observations): boolean {
+  if (!unavailable.isLost || unavailable.silent.length > 0) return false;
+  const survivors = group.inSync.filter(({ nodeId }) => !unavailable.over.includes(nodeId));
   const keepsIndexes = survivors.some(({ nodeId }) => shardPositionOf(group, nodeId) >= k);
   return keepsIndexes && survivors.length + retainersOf(group, observed).length >= k;
 }
@@ -101,7 +101,7 @@ function retainersOf(group: Group, observed: Observations): readonly Retainer[] 
     const node = observed.nodes.get(nodeId);
     const copy = node?.heartbeat.retained.find((retained) => retained.group === group.id);
     if (node === undefined || copy === undefined || inSyncMember(group, nodeId) !== undefined) return [];
-    const isUp = isAlive(observed, nodeId) && !isTakenOut(observed, nodeId);
+    const isUp = isAlive(observed, nodeId) && !isRemoved(observed, nodeId);
     return isUp ? [{ member: { nodeId, incarnation: node.incarnation }, copy }] : [];
   });
 }

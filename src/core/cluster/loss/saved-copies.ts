@@ -15,7 +15,7 @@ import {
   shardPositionOf,
   sameMember,
 } from '../map/cluster-map.js';
-import { isAlive, isSucceededBy, isTakenOut, type Observations } from '../map/observations.js';
+import { isAlive, isSucceededBy, isRemoved, type Observations } from '../map/observations.js';
 
 /** Returns the running incarnation of the member's node if it has everything that the member held of the group. */
 export function successorOf(observed: Observations, group: Group, member: GroupMember): Incarnation | undefined {
@@ -23,7 +23,7 @@ export function successorOf(observed: Observations, group: Group, member: GroupM
 }
 
 export function runningIncarnationOf(observed: Observations, { nodeId }: GroupMember): Incarnation | undefined {
-  return isAlive(observed, nodeId) && !isTakenOut(observed, nodeId)
+  return isAlive(observed, nodeId) && !isRemoved(observed, nodeId)
     ? observed.nodes.get(nodeId)?.incarnation
     : undefined;
 }

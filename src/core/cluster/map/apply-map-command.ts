@@ -162,8 +162,8 @@ function resume(group: Group, command: CommandOf<'resume'>, k: number): Group {
   if (listsUnknownMember) return group;
   const hasDuplicateNode = [succeeded, former].some((members) => repeats(members.map(({ nodeId }) => nodeId)));
   if (hasDuplicateNode) return group;
-  const heirs = successions.map(({ member, heir }) => ({ nodeId: member.nodeId, incarnation: heir }));
-  const inSync = [...group.inSync.filter(({ nodeId }) => !isNamed(heirs, nodeId)), ...heirs];
+  const successors = successions.map(({ member, successor }) => ({ nodeId: member.nodeId, incarnation: successor }));
+  const inSync = [...group.inSync.filter(({ nodeId }) => !isNamed(successors, nodeId)), ...successors];
   return reconfigure(withFormer(group, former), k, { inSync });
 }
 
@@ -177,7 +177,7 @@ function undo(group: Group, { epoch, successions }: CommandOf<'undo'>, k: number
   const areTooFew = successions.length < neededMembers(group, k);
   if (areTooFew) return group;
   return reconfigure(withFormer(group, []), k, {
-    inSync: successions.map(({ member, heir }) => ({ nodeId: member.nodeId, incarnation: heir })),
+    inSync: successions.map(({ member, successor }) => ({ nodeId: member.nodeId, incarnation: successor })),
     joining: [],
     lossGeneration: group.lossGeneration + 1,
     loss: graver(group.loss, 'undone'),
@@ -369,10 +369,10 @@ function restoredBy(
 }
 
 function acceptLoss(group: Group, command: CommandOf<'accept-loss'>, k: number): Group {
-  const { epoch, survivors, beginners } = command;
+  const { epoch, survivors, emptyMembers } = command;
   const isOfAnotherEpoch = epoch !== group.epoch;
   if (isOfAnotherEpoch) return group;
-  const hasDuplicateNode = repeats([...survivors, ...beginners].map(({ nodeId }) => nodeId));
+  const hasDuplicateNode = repeats([...survivors, ...emptyMembers].map(({ nodeId }) => nodeId));
   if (hasDuplicateNode) return group;
   const namesUnknownMember = !survivors.every((member) => group.inSync.some((other) => sameMember(other, member)));
   if (namesUnknownMember) return group;
@@ -386,12 +386,12 @@ function acceptLoss(group: Group, command: CommandOf<'accept-loss'>, k: number):
   const begins = (nodeId: NodeId): boolean => !keepsIndexes && !isNamed(staying, nodeId);
   const dataHolders = group.holders.slice(0, k);
   const beginsElsewhere =
-    beginners.length !== dataHolders.filter(begins).length ||
-    !beginners.every(({ nodeId }) => dataHolders.includes(nodeId) && begins(nodeId));
+    emptyMembers.length !== dataHolders.filter(begins).length ||
+    !emptyMembers.every(({ nodeId }) => dataHolders.includes(nodeId) && begins(nodeId));
   if (beginsElsewhere) return group;
   const { versionFloor } = group;
   return reconfigure(withFormer(withoutSalvage(group), []), k, {
-    inSync: [...staying, ...beginners],
+    inSync: [...staying, ...emptyMembers],
     ...(restored.length > 0 && { undone: (group.undone ?? 0) + Math.ceil(versionFloor / UNDONE_VERSIONS) }),
     joining: [],
     lossGeneration: group.lossGeneration + 1,
@@ -400,7 +400,7 @@ function acceptLoss(group: Group, command: CommandOf<'accept-loss'>, k: number):
       const holder = dataHolders[position];
       return holder !== undefined && begins(holder) ? versionFloor : start;
     }),
-    versionFloor: beginners.length === 0 ? versionFloor : Math.min(versionFloor + FLOOR_STEP, MAX_VERSION_FLOOR),
+    versionFloor: emptyMembers.length === 0 ? versionFloor : Math.min(versionFloor + FLOOR_STEP, MAX_VERSION_FLOOR),
   });
 }
 
@@ -410,8 +410,8 @@ function replaceHolder(group: Group, { epoch, holder, by }: CommandOf<'replace-h
   const position = group.holders.indexOf(holder);
   const isNoHolder = position < 0;
   if (isNoHolder) return group;
-  const isStillHere = [...group.inSync, ...group.joining].some(({ nodeId }) => nodeId === holder);
-  if (isStillHere) return group;
+  const isStillMember = [...group.inSync, ...group.joining].some(({ nodeId }) => nodeId === holder);
+  if (isStillMember) return group;
   const holdsAlready = group.holders.includes(by);
   if (holdsAlready) return group;
   const replaced = withFormer({ ...group, holders: group.holders.with(position, by) }, formerWithout(group, holder));

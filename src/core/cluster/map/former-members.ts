@@ -18,7 +18,7 @@ import {
   neededMembers,
 } from './cluster-map.js';
 import type { MapCommand, Succession } from './map-commands.js';
-import { isSucceededBy, isTakenOut, incarnations, type Observations } from './observations.js';
+import { isSucceededBy, isRemoved, incarnations, type Observations } from './observations.js';
 
 /** Returns the command that removes a live member that has asked to leave. */
 export function planDeparture({ id, epoch }: Group, observed: Observations, member: GroupMember): MapCommand {
@@ -77,7 +77,7 @@ export function departedThatMayReturn(group: Group, observed: Observations): rea
 /** Returns whether the member is running, is only silent, or has left a complete copy on its node's disk. */
 export function mayReturn(observed: Observations, group: Group, member: GroupMember): boolean {
   const isOver = isSucceededBy(observed, member) && !isOnDisk(observed, group, member);
-  return !isOver && !isTakenOut(observed, member.nodeId);
+  return !isOver && !isRemoved(observed, member.nodeId);
 }
 
 function livingHeartbeats({ inSync }: Group, observed: Observations): readonly Heartbeat[] {

@@ -221,9 +221,9 @@ function writeCommand(writer: ByteWriter, command: MapCommand): void {
     case 'resume':
     case 'undo':
       writer.varint(command.group).varint(command.epoch);
-      writeList(writer, command.successions, ({ member, heir }) => {
+      writeList(writer, command.successions, ({ member, successor }) => {
         writeMember(writer, member);
-        writer.varint(heir);
+        writer.varint(successor);
       });
       if (command.type === 'resume' && command.former !== undefined) writeMembers(writer, command.former);
       return;
@@ -258,7 +258,7 @@ function writeCommand(writer: ByteWriter, command: MapCommand): void {
     case 'accept-loss':
       writer.varint(command.group).varint(command.epoch);
       writeMembers(writer, command.survivors);
-      writeMembers(writer, command.beginners);
+      writeMembers(writer, command.emptyMembers);
       if (command.rollBack === undefined) return;
       writeNumbers(writer, command.rollBack.joinIndexes);
       return writeList(writer, command.rollBack.declarations, (declaration) => writeDeclaration(writer, declaration));
@@ -346,7 +346,7 @@ function readCommand(reader: ByteReader): MapCommand {
       return { type: 'cold-start', epochs: readList(reader, epoch), members: readMembers(reader) };
     case KIND['accept-loss']: {
       const named = { group: group(), epoch: epoch() };
-      return { type: 'accept-loss', ...named, survivors: readMembers(reader), beginners: readMembers(reader) };
+      return { type: 'accept-loss', ...named, survivors: readMembers(reader), emptyMembers: readMembers(reader) };
     }
     case ACCEPT_LOSS_WITH_ROLL_BACK:
       return {
@@ -354,7 +354,7 @@ function readCommand(reader: ByteReader): MapCommand {
         group: group(),
         epoch: epoch(),
         survivors: readMembers(reader),
-        beginners: readMembers(reader),
+        emptyMembers: readMembers(reader),
         rollBack: { joinIndexes: readNumbers(reader), declarations: readList(reader, () => readDeclaration(reader)) },
       };
     case KIND.salvage:
@@ -375,7 +375,7 @@ function readCommand(reader: ByteReader): MapCommand {
 }
 
 function readSuccessions(reader: ByteReader): readonly Succession[] {
-  return readList(reader, () => ({ member: readMember(reader), heir: readIncarnation(reader) }));
+  return readList(reader, () => ({ member: readMember(reader), successor: readIncarnation(reader) }));
 }
 
 function writeDeclaration(writer: ByteWriter, declaration: AttributedDeclaration): void {

@@ -25,11 +25,11 @@ export interface AttributedDeclaration extends Declaration {
 }
 
 /**
- * States that `heir`, a newer incarnation of the node of `member`, has everything that the member held of a group.
+ * States that `successor`, a newer incarnation of the node of `member`, has everything that the member held of a group.
  */
 export interface Succession {
   readonly member: GroupMember;
-  readonly heir: Incarnation;
+  readonly successor: Incarnation;
 }
 
 /**
@@ -162,14 +162,14 @@ export type MapCommand =
    * Starts a new epoch with lossGeneration + 1, in which `survivors` keep their data. The other members are removed,
    * and learners start over. A data position whose holder is lost gets an acting primary among the surviving parity
    * holders, which have its index. If there is none, the position restarts empty above the version floor at
-   * `beginners`, the live process of its holder.
+   * `emptyMembers`, the live process of its holder.
    */
   | {
       readonly type: 'accept-loss';
       readonly group: number;
       readonly epoch: number;
       readonly survivors: readonly GroupMember[];
-      readonly beginners: readonly GroupMember[];
+      readonly emptyMembers: readonly GroupMember[];
       /** I62: these learners come in sync, and their orphans do not restart empty. Requires cluster version 10. */
       readonly rollBack?: RollBack;
     }

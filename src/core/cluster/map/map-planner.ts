@@ -56,7 +56,7 @@ import {
   isGone,
   isSilent,
   isSucceededBy,
-  isTakenOut,
+  isRemoved,
   hasLeaseExpired,
   incarnations,
   mayLeave,
@@ -376,7 +376,7 @@ function planJoin(map: ClusterMap, group: Group, observed: Observations): MapCom
   return firstOf(group.holders, (nodeId) => {
     const incarnation = observed.nodes.get(nodeId)?.incarnation;
     if (incarnation === undefined || !isAlive(observed, nodeId)) return undefined;
-    if (isToStayOut(map, observed, { nodeId, incarnation }) || isTakenOut(observed, nodeId)) return undefined;
+    if (isToStayOut(map, observed, { nodeId, incarnation }) || isRemoved(observed, nodeId)) return undefined;
     if (inSyncMember(group, nodeId) !== undefined) return undefined;
     if (!knowsMap(observed, nodeId)) return undefined;
     if (formerMember(group, nodeId) !== undefined && !canDoWithoutFormer(group, k, observed)) return undefined;

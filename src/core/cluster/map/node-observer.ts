@@ -66,7 +66,7 @@ export interface NodeObserverDeps {
    * The timeout factor for nodes that this leader has not heard from yet. They are awaited as long as they waited for
    * it.
    */
-  readonly patience: number;
+  readonly timeoutFactor: number;
   readonly lossPolicy: LossPolicy;
   /** See the field of the same name in Observations. */
   readonly replaceAfterMs: number;
@@ -95,7 +95,7 @@ export class NodeObserver {
   private readonly ledger: LeaseLedger;
   private readonly nodes = new Map<NodeId, NodeObservation>();
   private readonly earlierIncarnations = new Map<NodeId, readonly Incarnation[]>();
-  private readonly patience = new Map<NodeId, AdaptiveTimeout>();
+  private readonly timeoutFactor = new Map<NodeId, AdaptiveTimeout>();
   private readonly firstSilenceLimitMs: number;
   private map: ClusterMap = EMPTY_MAP;
   private held: ReadonlyMap<NodeId, readonly Group[]> = new Map();
@@ -120,7 +120,7 @@ export class NodeObserver {
     this.leadsSinceMs = deps.leadsSinceMs;
     this.awakeSinceMs = deps.leadsSinceMs;
     this.lastAwakeMs = deps.leadsSinceMs;
-    this.firstSilenceLimitMs = deps.timings.heartbeatTimeoutMs * deps.patience;
+    this.firstSilenceLimitMs = deps.timings.heartbeatTimeoutMs * deps.timeoutFactor;
     this.term = deps.term;
     this.ledger = new LeaseLedger(deps.timings);
   }
@@ -241,10 +241,11 @@ export class NodeObserver {
   private silenceLimitOf({ nodeId, incarnation }: Heartbeat, nowMs: number): number {
     const known = this.nodes.get(nodeId);
     const usualMs = this.timings.heartbeatTimeoutMs;
-    const patience = this.patience.get(nodeId) ?? new AdaptiveTimeout(usualMs, MAX_TIMEOUT_FACTOR, REMEMBERED_MS);
-    this.patience.set(nodeId, patience);
-    if (known?.incarnation === incarnation) patience.onHeardAfter(nowMs - known.lastHeardMs, nowMs);
-    return patience.limit(nowMs);
+    const timeoutFactor =
+      this.timeoutFactor.get(nodeId) ?? new AdaptiveTimeout(usualMs, MAX_TIMEOUT_FACTOR, REMEMBERED_MS);
+    this.timeoutFactor.set(nodeId, timeoutFactor);
+    if (known?.incarnation === incarnation) timeoutFactor.onHeardAfter(nowMs - known.lastHeardMs, nowMs);
+    return timeoutFactor.limit(nowMs);
   }
 
   /**
@@ -404,7 +405,7 @@ export class MoveAttempts {
         if (takes === undefined || group.joining.some((learner) => learner.joinIndex === joinIndex)) continue;
         // By I17, the first missing member ends a move, whatever its target.
         const isWhole = group.inSync.length === group.holders.length;
-        if (isWhole) this.onEnd(nodeId, hasPlace(group, nodeId), nowMs);
+        if (isWhole) this.onEnd(nodeId, hasPosition(group, nodeId), nowMs);
       }
     }
   }
@@ -421,6 +422,6 @@ export class MoveAttempts {
   }
 }
 
-function hasPlace({ holders }: Group, nodeId: NodeId): boolean {
+function hasPosition({ holders }: Group, nodeId: NodeId): boolean {
   return holders.includes(nodeId);
 }

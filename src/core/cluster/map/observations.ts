@@ -165,7 +165,7 @@ export function hasOutlived(observed: Observations, member: GroupMember, gone: G
  * Returns whether the node was removed from the cluster, although its last heartbeats may still be fresh. A leader is
  * always a member, so an empty member list is one that is not known yet.
  */
-export function isTakenOut({ members }: Observations, nodeId: NodeId): boolean {
+export function isRemoved({ members }: Observations, nodeId: NodeId): boolean {
   return members.length > 0 && !members.includes(nodeId);
 }
 

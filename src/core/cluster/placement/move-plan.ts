@@ -44,21 +44,21 @@ const SORTS = ['data', 'parity'] as const;
 type Sort = (typeof SORTS)[number];
 
 /** A node that may receive a shard position. */
-interface Taker {
+interface Recipient {
   readonly nodeId: NodeId;
   readonly slope: number;
 }
 
 /** The receivers in one zone, least loaded first. The workers of each machine have a list of their own. */
-interface ZoneTakers {
+interface ZoneRecipients {
   /** Undefined for the nodes that are not workers. */
   readonly machine: string | undefined;
   readonly zone: number;
-  readonly takers: readonly [Taker, ...Taker[]];
+  readonly takers: readonly [Recipient, ...Recipient[]];
 }
 
 /** The receivers by zone, starting with the zone of the least loaded node. */
-type Takers = Readonly<Record<Sort, readonly ZoneTakers[]>>;
+type Recipients = Readonly<Record<Sort, readonly ZoneRecipients[]>>;
 
 /**
  * A node that holds shard positions: its zone, its slopes, and the gain of its giving up one position of any weight.
@@ -207,7 +207,7 @@ function bestOf<G extends Placed>(
     takers,
     donors,
     weightOf,
-  }: { readonly takers: Takers; readonly donors: ReadonlyMap<NodeId, Donor>; readonly weightOf: WeightOf },
+  }: { readonly takers: Recipients; readonly donors: ReadonlyMap<NodeId, Donor>; readonly weightOf: WeightOf },
 ): Move<G> | undefined {
   const from = group.holders.map((nodeId) => donors.get(nodeId) ?? NO_DONOR);
   const others = from.map(({ zone }) => countIn(from, zone) - 1);
@@ -218,17 +218,17 @@ function bestOf<G extends Placed>(
     for (const { zone, machine, takers: ofZone } of takers[sort]) {
       const onMachine = countOn(from, machine);
       const holders = countIn(from, zone);
-      const taker = holders === 0 ? ofZone[0] : ofZone.find(({ nodeId }) => shardPositionOf(group, nodeId) < 0);
-      for (let position = first; position < end && taker !== undefined; position++) {
+      const recipient = holders === 0 ? ofZone[0] : ofZone.find(({ nodeId }) => shardPositionOf(group, nodeId) < 0);
+      for (let position = first; position < end && recipient !== undefined; position++) {
         const donor = from[position] ?? NO_DONOR;
         // This is half the decrease in the sum of the squared numbers of holders per zone.
         const evener = zone === donor.zone ? 0 : (others[position] ?? 0) - holders;
         const apart = machine === donor.machine ? 0 : (siblings[position] ?? 0) - onMachine;
         const weight = weightOf(group.id, position);
-        const ofNodes = weight * (donor[sort] - taker.slope - 4 * weight);
+        const ofNodes = weight * (donor[sort] - recipient.slope - 4 * weight);
         const gain = apart * MACHINE_GAIN + evener * ZONE_GAIN + donor.emptied + ofNodes;
         if (gain < MIN_GAIN * weight || gain <= (best?.gain ?? 0)) continue;
-        best = { group, position, to: taker.nodeId, gain };
+        best = { group, position, to: recipient.nodeId, gain };
       }
       // The zones that follow are no better.
       if (holders === 0) break;
@@ -287,15 +287,15 @@ function takersOf(
   nodeIds: readonly NodeId[],
   positionLoads: ReadonlyMap<NodeId, PositionLoad>,
   zoneOfNode: (nodeId: NodeId) => number,
-): Takers {
-  const bySlope = (sort: Sort): readonly ZoneTakers[] => {
-    const zones = new Map<number | string, [Taker, ...Taker[]]>();
+): Recipients {
+  const bySlope = (sort: Sort): readonly ZoneRecipients[] => {
+    const zones = new Map<number | string, [Recipient, ...Recipient[]]>();
     const takers = nodeIds.map((nodeId) => ({ nodeId, slope: slopeOf(positionLoads.get(nodeId) ?? NO_LOAD, sort) }));
-    for (const taker of takers.sort((a, b) => a.slope - b.slope)) {
-      const domain = workers?.get(taker.nodeId)?.machine ?? zoneOfNode(taker.nodeId);
+    for (const recipient of takers.sort((a, b) => a.slope - b.slope)) {
+      const domain = workers?.get(recipient.nodeId)?.machine ?? zoneOfNode(recipient.nodeId);
       const known = zones.get(domain);
-      if (known === undefined) zones.set(domain, [taker]);
-      else known.push(taker);
+      if (known === undefined) zones.set(domain, [recipient]);
+      else known.push(recipient);
     }
     return [...zones.values()].map((ofZone) => {
       const [{ nodeId }] = ofZone;

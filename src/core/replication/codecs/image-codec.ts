@@ -4,7 +4,7 @@
  *
  *   file      := frame(head) partition* batches* frame(contents) block*
  *   frame     := length(4 bytes) hash(4 bytes) payload, padded to a multiple of 8
- *   head      := format(1 byte) clusterId nodeId mapIndex group place logStart* life* (cutIncarnation cutSerial)? numberOfPartitions
+ *   head      := format(1 byte) clusterId nodeId mapIndex group position logStart* incarnation* (cutIncarnation cutSerial)? numberOfPartitions
  *   partition := frame(begin (epoch entry)*) frame(facts isRaw(1 byte) [1 line-sums])*   as sent to a learner (transfer-codec.ts); facts of each sealed segment
  *   batches   := frame(count) frame(name reservedBytes bytes)*        the notes of staged batches, for each partition; formats 3 and 4
  *   contents  := kept:(number serial length checksum)* shards:(number hash (position checksum)*)* owed:(position number checksum)*
@@ -435,10 +435,10 @@ class ImageReader {
 
   private frame(): ByteReader {
     const head = new Int32Array(2);
-    const isThere = this.source.readInto(new Uint8Array(head.buffer));
+    const isComplete = this.source.readInto(new Uint8Array(head.buffer));
     const [length = 0, hash] = head;
     const fits = length > 0 && length <= this.source.leftBytes && length % FRAME_HEAD_BYTES === 0;
-    if (!isThere || !fits) throw new MalformedBytes('its table of contents is cut off or damaged');
+    if (!isComplete || !fits) throw new MalformedBytes('its table of contents is cut off or damaged');
     const payload = new Uint8Array(length);
     if (!this.readBlock(payload, hash ?? 0)) throw new MalformedBytes('its table of contents is damaged');
     return new ByteReader(payload);

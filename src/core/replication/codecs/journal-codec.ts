@@ -9,8 +9,8 @@
  *   owners  := 2 mapIndex (incarnation isWhole(1 byte))*         the journal's owners, as named by maps from that index on; the last one counts
  *   entry   := 3 group position index epoch bytes                replaces that index and all later ones
  *   durable := 4 group position index                            the log is on the disks of all members up to here
- *   begin   := 5 clusterId nodeId mapIndex group place logStart* the group is empty at this point
- *   cut     := 6 group life serial                               the group now equals the image of that name (group-image.ts, nameOf)
+ *   begin   := 5 clusterId nodeId mapIndex group position logStart* the group is empty at this point
+ *   cut     := 6 group incarnation serial                        the group now equals the image of that name (group-image.ts, nameOf)
  *   revoke  := 7 group                                           the journal does not cover the group from here on
  *   history := 8 group lossGeneration droppedDictionaries        the group has outlasted these (image-history.ts); from cluster version 10
  *
@@ -137,7 +137,7 @@ export interface JournalFrames {
   /** Views of the payloads before the first invalid frame. */
   readonly payloads: readonly Uint8Array[];
   /** The total size of those frames. */
-  readonly wholeBytes: number;
+  readonly intactBytes: number;
   /** Whether flushed data has been corrupted. */
   readonly isDamaged: boolean;
 }
@@ -155,13 +155,13 @@ export function framesIn(file: number, bytes: Uint8Array): JournalFrames {
     return hashBytes(payload, length, file) === hash ? payload : undefined;
   };
   const payloads: Uint8Array[] = [];
-  let wholeBytes = 0;
-  for (let payload = payloadAt(0); payload !== undefined; payload = payloadAt(wholeBytes)) {
+  let intactBytes = 0;
+  for (let payload = payloadAt(0); payload !== undefined; payload = payloadAt(intactBytes)) {
     payloads.push(payload);
-    wholeBytes += FRAME_HEAD_BYTES + payload.length;
+    intactBytes += FRAME_HEAD_BYTES + payload.length;
   }
-  for (let offset = wholeBytes + WORD_BYTES; offset < bytes.length; offset += WORD_BYTES) {
-    if (payloadAt(offset) !== undefined) return { payloads, wholeBytes, isDamaged: true };
+  for (let offset = intactBytes + WORD_BYTES; offset < bytes.length; offset += WORD_BYTES) {
+    if (payloadAt(offset) !== undefined) return { payloads, intactBytes, isDamaged: true };
   }
-  return { payloads, wholeBytes, isDamaged: false };
+  return { payloads, intactBytes, isDamaged: false };
 }

@@ -22,7 +22,7 @@ const MOMENTARY_UNITS = 2;
 const SPARE_REGIONS = 3;
 /** A memory limit below this multiple of its own reserve leaves almost nothing for values. */
 const MIN_RESERVES = 1.5;
-const CAP_STEP_BYTES = 256 * 1024;
+const LIMIT_STEP_BYTES = 256 * 1024;
 /**
  * The fraction of the memory above the reserve that growing writes leave free. Without dead bytes, cleaning is too
  * expensive.
@@ -99,8 +99,8 @@ export function usualGrantBytes(capBytes: number, shape: NodeShape): number {
 export function minMemoryLimitBytes(shape: NodeShape): number {
   // A higher limit has larger units, up to the largest segment. Beyond that the reserve is constant.
   const settledBytes = partitionsHeld(shape) * shape.layout.largestBytes * 64;
-  let min = Math.max(CAP_STEP_BYTES, Math.ceil(settledBytes / CAP_STEP_BYTES) * CAP_STEP_BYTES);
-  while (min > CAP_STEP_BYTES && isEnough(min - CAP_STEP_BYTES, shape)) min -= CAP_STEP_BYTES;
+  let min = Math.max(LIMIT_STEP_BYTES, Math.ceil(settledBytes / LIMIT_STEP_BYTES) * LIMIT_STEP_BYTES);
+  while (min > LIMIT_STEP_BYTES && isEnough(min - LIMIT_STEP_BYTES, shape)) min -= LIMIT_STEP_BYTES;
   return min;
 }
 

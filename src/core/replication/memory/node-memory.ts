@@ -81,7 +81,7 @@ interface Share {
   readonly usualGrantBytes: number;
   readonly mostPlaces: number;
   /** The minimum memory limit for the node's shard positions if its own limit is too low for them, otherwise 0. */
-  readonly wantedCapBytes: number;
+  readonly wantedLimitBytes: number;
 }
 
 /** @param targetBytes Decides what the node takes on: grants and shard positions. */
@@ -93,7 +93,7 @@ function shareOf(maxBytes: number, shape: NodeShape, targetBytes = maxBytes): Sh
     slackBytes: isLimited ? slackBytes(maxBytes, shape) : 0,
     usualGrantBytes: usualGrantBytes(targetBytes, shape),
     mostPlaces: mostPlaces(targetBytes, shape),
-    wantedCapBytes: isLimited && !isEnough(maxBytes, shape) ? minMemoryLimitBytes(shape) : 0,
+    wantedLimitBytes: isLimited && !isEnough(maxBytes, shape) ? minMemoryLimitBytes(shape) : 0,
   };
 }
 
@@ -146,7 +146,7 @@ export class NodeMemory {
   }
 
   /** Sets the shard positions that the node holds. */
-  onPlaces(shardCounts: ShardCounts): void {
+  onPositions(shardCounts: ShardCounts): void {
     const { data, parity } = this.shape.shardCounts ?? {};
     if (shardCounts.data === data && shardCounts.parity === parity) return;
     this.shape = { ...this.shape, shardCounts };
@@ -157,17 +157,17 @@ export class NodeMemory {
    * Whether the memory limit is too low for the node's existing data, or for its shard positions, which were planned
    * for a higher limit.
    */
-  get exceedsCap(): boolean {
-    return this.isLimited && Math.max(this.heldBytes, this.share.wantedCapBytes) > this.rules.maxBytes;
+  get exceedsLimit(): boolean {
+    return this.isLimited && Math.max(this.heldBytes, this.share.wantedLimitBytes) > this.rules.maxBytes;
   }
 
   /** The memory limit that the existing data and shard positions need. */
-  get neededCapBytes(): number {
-    return Math.max(this.heldBytes + this.reserveBytes, this.share.wantedCapBytes);
+  get neededLimitBytes(): number {
+    return Math.max(this.heldBytes + this.reserveBytes, this.share.wantedLimitBytes);
   }
 
   /** Called after `rules.maxBytes` has been raised. */
-  onCapRaised(): void {
+  onLimitRaised(): void {
     this.targetBytes = this.rules.maxBytes;
     this.setLimit(this.targetBytes);
   }

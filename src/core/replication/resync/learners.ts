@@ -141,8 +141,8 @@ export class Learners {
     this.find(from, kept.joinIndex)?.stream.onKept(kept, nowMs);
   }
 
-  onTaken(from: GroupMember, taken: TransferTaken, nowMs: number): void {
-    this.find(from, taken.joinIndex)?.stream.onTaken(taken, nowMs);
+  onAcknowledged(from: GroupMember, taken: TransferTaken, nowMs: number): void {
+    this.find(from, taken.joinIndex)?.stream.onAcknowledged(taken, nowMs);
   }
 
   /**

@@ -42,7 +42,7 @@ export interface StreamFlow {
    */
   onCut(bytes: number, linkBytes?: number): void;
   /** Records that the learner has installed a segment sent at `sentAtMs`. */
-  onTaken(bytes: number, sentAtMs: number, nowMs: number): void;
+  onAcknowledged(bytes: number, sentAtMs: number, nowMs: number): void;
   /** Releases the stream's in-flight bytes when it has finished or broken. Idempotent. */
   end(): void;
 }
@@ -89,9 +89,9 @@ export class TransferPace {
         window.onCut(bytes);
         for (const bucket of buckets) bucket.take(linkBytes);
       },
-      onTaken: (bytes, sentAtMs, nowMs) => {
+      onAcknowledged: (bytes, sentAtMs, nowMs) => {
         inProgress -= bytes;
-        window.onTaken(bytes, sentAtMs, nowMs);
+        window.onAcknowledged(bytes, sentAtMs, nowMs);
       },
       end: () => {
         window.onGivenUp(inProgress);
@@ -248,7 +248,7 @@ export class TransferWindow {
   }
 
   /** Records that the learner has installed a segment of `bytes` that was sent at `sentAtMs`. */
-  onTaken(bytes: number, sentAtMs: number, nowMs: number): void {
+  onAcknowledged(bytes: number, sentAtMs: number, nowMs: number): void {
     this.inProgress -= bytes;
     const tookMs = nowMs - sentAtMs;
     if (tookMs <= SOON_MS) this.resize(this.windowBytes + bytes);

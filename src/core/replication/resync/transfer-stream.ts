@@ -67,7 +67,7 @@ export class TransferStream {
   /** The segments that the learner already has. Undefined until it has reported them; nothing is cut before then. */
   private kept: { readonly form: TransferKept['form']; readonly numbers: ReadonlySet<number> } | undefined;
   /** The segments that are cut but not yet confirmed by the learner, by number. Their bytes stay pinned until then. */
-  private readonly untaken = new Map<number, Cut>();
+  private readonly unacknowledged = new Map<number, Cut>();
   private readonly flow: StreamFlow;
   private totalBytes = 0;
   private doneBytes = 0;
@@ -76,7 +76,7 @@ export class TransferStream {
    * The outstanding completeness check, during which nothing is cut. The digest is the expected reply if everything has
    * been sent.
    */
-  private question: { readonly index: number; readonly digest: number } | undefined;
+  private verification: { readonly index: number; readonly digest: number } | undefined;
   /** The highest index at which a frame was cut. */
   private lastCut = 0;
   /** The last time that something was sent or received. */
@@ -140,9 +140,9 @@ export class TransferStream {
     this.flow.end();
     this.held = [];
     this.remaining = [];
-    for (const { unpin } of this.untaken.values()) unpin();
-    this.untaken.clear();
-    this.question = undefined;
+    for (const { unpin } of this.unacknowledged.values()) unpin();
+    this.unacknowledged.clear();
+    this.verification = undefined;
   }
 
   /** Cuts the start of the stream from the newest state, once the learner has accepted the stream. */
@@ -177,15 +177,15 @@ export class TransferStream {
   cut(store: PartitionStore, lastIndex: number, rebuildsAhead: boolean, nowMs: number): readonly number[] {
     const isSilent = nowMs - this.activeAtMs >= PROBE_MS;
     if (this.state !== 'sending' && this.state !== 'verifying') return [];
-    if (this.question !== undefined && (!isSilent || this.held.length > 0)) return [];
-    const missing = this.question === undefined ? this.cutSegments(store, lastIndex, rebuildsAhead, nowMs) : [];
+    if (this.verification !== undefined && (!isSilent || this.held.length > 0)) return [];
+    const missing = this.verification === undefined ? this.cutSegments(store, lastIndex, rebuildsAhead, nowMs) : [];
     if (this.held.length > 0) return missing;
     const hasMoreToSend = this.kept !== undefined && this.remaining.length > 0;
     // The stream is idle while its next segment is being rebuilt or paced.
-    if (hasMoreToSend && this.untaken.size === 0 && this.question === undefined) return missing;
-    const isAllTaken = this.kept !== undefined && this.remaining.length + this.untaken.size === 0;
-    if (isAllTaken) this.state = 'verifying';
-    if (isAllTaken || isSilent) this.ask(store, lastIndex, nowMs);
+    if (hasMoreToSend && this.unacknowledged.size === 0 && this.verification === undefined) return missing;
+    const isAllAcknowledged = this.kept !== undefined && this.remaining.length + this.unacknowledged.size === 0;
+    if (isAllAcknowledged) this.state = 'verifying';
+    if (isAllAcknowledged || isSilent) this.ask(store, lastIndex, nowMs);
     return missing;
   }
 
@@ -216,17 +216,17 @@ export class TransferStream {
     const isKept = ({ number }: Listed): boolean => known.has(number);
     this.remaining = [...this.remaining.filter(isKept), ...this.remaining.filter((listed) => !isKept(listed))];
     // The query was only a keepalive.
-    this.question = undefined;
+    this.verification = undefined;
   }
 
   /** Handles the learner's acknowledgement of a segment, or its reply to the verification request. */
-  onTaken({ number, index, digest }: TransferTaken, nowMs: number): void {
+  onAcknowledged({ number, index, digest }: TransferTaken, nowMs: number): void {
     this.activeAtMs = nowMs;
-    if (number > 0) return this.onTakenIn(number, nowMs);
-    if (this.question?.index !== index) return;
-    const { digest: expected } = this.question;
-    this.question = undefined;
-    for (const taken of [...this.untaken.keys()]) this.onTakenIn(taken, nowMs);
+    if (number > 0) return this.onInstalled(number, nowMs);
+    if (this.verification?.index !== index) return;
+    const { digest: expected } = this.verification;
+    this.verification = undefined;
+    for (const taken of [...this.unacknowledged.keys()]) this.onInstalled(taken, nowMs);
     if (this.state !== 'verifying') return;
     // An index determines the state, so a learner with another digest has loaded something incorrectly.
     if (digest === expected) this.state = 'complete';
@@ -243,7 +243,7 @@ export class TransferStream {
     if (kept === undefined) return [];
     let at = 0;
     try {
-      for (; at < this.remaining.length && this.untaken.size < LIMITS.maxTransferSegments; at++) {
+      for (; at < this.remaining.length && this.unacknowledged.size < LIMITS.maxTransferSegments; at++) {
         const listed = this.remaining[at];
         const segment = listed && this.listedSegment(store, listed);
         if (listed === undefined) return [];
@@ -305,30 +305,30 @@ export class TransferStream {
       this.hold({ type: 'transfer-facts', ...name, joinIndex, index, facts, length, records, lineSums });
       linkBytes += records.byteLength;
     }
-    this.untaken.set(number, { sentAtMs: undefined, length, isKept: keptAs !== undefined, unpin });
+    this.unacknowledged.set(number, { sentAtMs: undefined, length, isKept: keptAs !== undefined, unpin });
     this.flow.onCut(length, linkBytes);
   }
 
   private onSent(message: TransferMessage, nowMs: number): void {
     if (message.type === 'transfer-begin' || message.type === 'transfer-verify') return;
     const { number } = message.type === 'transfer-segment' ? message.image : message.facts;
-    const cut = this.untaken.get(number);
+    const cut = this.unacknowledged.get(number);
     if (cut !== undefined) cut.sentAtMs = nowMs;
   }
 
-  private onTakenIn(number: number, nowMs: number): void {
-    const cut = this.untaken.get(number);
+  private onInstalled(number: number, nowMs: number): void {
+    const cut = this.unacknowledged.get(number);
     if (cut === undefined) return;
-    this.untaken.delete(number);
+    this.unacknowledged.delete(number);
     cut.unpin();
-    this.flow.onTaken(cut.length, cut.sentAtMs ?? nowMs, nowMs);
+    this.flow.onAcknowledged(cut.length, cut.sentAtMs ?? nowMs, nowMs);
     this.doneBytes += cut.length;
     if (cut.isKept) this.keptBytes += cut.length;
   }
 
   private ask(store: PartitionStore, index: number, nowMs: number): void {
     this.activeAtMs = nowMs;
-    this.question = { index, digest: digestOfListings(store.sealedListings()) };
+    this.verification = { index, digest: digestOfListings(store.sealedListings()) };
     this.hold({ type: 'transfer-verify', ...this.name, joinIndex: this.joinIndex, index });
   }
 

@@ -89,8 +89,8 @@ function writePart(answer: Uint8Array, at: number, part: Uint8Array): number {
 }
 
 /** Returns the names to which a query is restricted within its buckets, if it is. */
-export function namesIn(question: FieldQuery): readonly Uint8Array[] | undefined {
-  return question.type === 'fields' ? question.names : undefined;
+export function namesIn(query: FieldQuery): readonly Uint8Array[] | undefined {
+  return query.type === 'fields' ? query.names : undefined;
 }
 
 /**
@@ -109,19 +109,19 @@ export function encodeSome(hash: BucketSource, at: number): Uint8Array {
 }
 
 /** Returns the buckets that a reply needs. For a page it is only the first, because the page may end there. */
-export function bucketsFor(hash: BucketSource, question: FieldQuery): Iterable<number> {
-  switch (question.type) {
+export function bucketsFor(hash: BucketSource, query: FieldQuery): Iterable<number> {
+  switch (query.type) {
     case 'fields':
-      return bucketsWith(hash, question.names);
+      return bucketsWith(hash, query.names);
     case 'all':
     case 'any':
       // No reply can be this large.
       if (hash.valueBytes > LIMITS.maxValueBytes) return [];
       return Array.from({ length: bucketCount(hash) }, (_, index) => bucketAt(hash, index));
     case 'some':
-      return [stretchAt(question.at, hash.buckets).bucket];
+      return [stretchAt(query.at, hash.buckets).bucket];
     case 'page':
-      return question.from < SCAN_END ? stretchesAt(hash, question.from).map(({ bucket }) => bucket) : [];
+      return query.from < SCAN_END ? stretchesAt(hash, query.from).map(({ bucket }) => bucket) : [];
   }
 }
 

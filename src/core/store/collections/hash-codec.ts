@@ -117,12 +117,12 @@ function decodeChangeOfHash(reader: ByteReader): HashChange {
   }
 }
 
-export function encodeFieldQuery(writer: ByteWriter, question: FieldQuery): void {
-  encodeOf(writer, question);
-  writer.uint8(QUESTION[question.type]);
-  if (question.type === 'fields') writeNames(writer, question.names);
-  if (question.type === 'some') writer.varint(question.at);
-  if (question.type === 'page') writer.varint(question.from).varint(question.limit);
+export function encodeFieldQuery(writer: ByteWriter, query: FieldQuery): void {
+  encodeOf(writer, query);
+  writer.uint8(QUESTION[query.type]);
+  if (query.type === 'fields') writeNames(writer, query.names);
+  if (query.type === 'some') writer.varint(query.at);
+  if (query.type === 'page') writer.varint(query.from).varint(query.limit);
 }
 
 /**
@@ -131,11 +131,11 @@ export function encodeFieldQuery(writer: ByteWriter, question: FieldQuery): void
  */
 export function decodeFieldQuery(reader: ByteReader): FieldQuery {
   const of = decodeOf(reader);
-  const question = decodeQuestionOfHash(reader);
-  return of === undefined ? question : { ...question, of };
+  const query = readFieldQuery(reader);
+  return of === undefined ? query : { ...query, of };
 }
 
-function decodeQuestionOfHash(reader: ByteReader): FieldQuery {
+function readFieldQuery(reader: ByteReader): FieldQuery {
   const kind = reader.uint8();
   switch (kind) {
     case QUESTION.fields:

@@ -89,10 +89,10 @@ export function writeEdit(store: SegmentStore, edit: PreparedEdit<unknown>, plan
  */
 export function renameHash(store: SegmentStore, from: Uint8Array, to: Uint8Array, version: number): boolean {
   store.checkSizes(to, 0);
-  const isThere = (): boolean => store.lookUp(from, store.clockMs) === 'hit' && store.entry.isHash;
-  const bytes = isThere() ? store.hashes.renamingBytes(from, to) : 0;
+  const exists = (): boolean => store.lookUp(from, store.clockMs) === 'hit' && store.entry.isHash;
+  const bytes = exists() ? store.hashes.renamingBytes(from, to) : 0;
   if (bytes > 0) store.allocator.makeSpace(Math.min(bytes, store.partition.table.layout.largestBytes));
-  if (!isThere()) {
+  if (!exists()) {
     store.delete(to, store.clockMs);
     return false;
   }

@@ -9,7 +9,7 @@ import { copyBytes } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { type Collection, collectionNumber, EXPIRING_HASH } from '../collection.js';
-import type { MemoryCap } from '../reclaim/memory-cap.js';
+import type { MemoryLimiter } from '../reclaim/memory-cap.js';
 import type { SpaceAllocator } from '../reclaim/space-allocator.js';
 import { HEAD_VALUE_BYTES } from '../segments/fragments.js';
 import type { Location, SegmentLayout } from '../segments/layout.js';
@@ -51,7 +51,7 @@ import { StoredHash } from './stored-hash.js';
 export interface HashStoreDeps {
   readonly partition: PartitionStore;
   readonly commands: LocationCommands;
-  readonly cap: MemoryCap;
+  readonly cap: MemoryLimiter;
   readonly placement: Placement;
   readonly allocator: SpaceAllocator;
   readonly values: Values;
@@ -231,8 +231,8 @@ export class HashStore {
     allocator.admitGrowth(plan.growthBytes, nowMs);
     allocator.makeSpaceForAll(bytes, largestBytes);
     const location = partition.find(partition.keyTag(key), key, 0, key.length);
-    const isThere = location !== 0 && partition.found.version === before?.version;
-    return before === undefined ? location === 0 : isThere;
+    const exists = location !== 0 && partition.found.version === before?.version;
+    return before === undefined ? location === 0 : exists;
   }
 
   /** Writes a non-empty draft as planned. */

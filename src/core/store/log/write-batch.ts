@@ -247,13 +247,15 @@ function decodeRules(reader: ByteReader): MemoryRules | undefined {
   if (form === 0) return undefined;
   if (form === LARGE_ELEMENTS || form === PATCHED_APPENDS) {
     const formats = { knowsCollections: true, hasSmallRecords: true, hasLargeElements: true } as const;
-    return { ...decodeCap(reader), ...formats, ...(form === PATCHED_APPENDS && { patchesAppends: true }) };
+    return { ...decodeMemoryLimit(reader), ...formats, ...(form === PATCHED_APPENDS && { patchesAppends: true }) };
   }
-  if (form === SMALL_RECORDS) return { ...decodeCap(reader), knowsCollections: true, hasSmallRecords: true };
-  return form === KNOWS_COLLECTIONS ? { ...decodeCap(reader), knowsCollections: true } : decodeCap(reader);
+  if (form === SMALL_RECORDS) return { ...decodeMemoryLimit(reader), knowsCollections: true, hasSmallRecords: true };
+  return form === KNOWS_COLLECTIONS
+    ? { ...decodeMemoryLimit(reader), knowsCollections: true }
+    : decodeMemoryLimit(reader);
 }
 
-function decodeCap(reader: ByteReader): MemoryRules {
+function decodeMemoryLimit(reader: ByteReader): MemoryRules {
   const declared = reader.varint();
   const maxBytes = declared === 0 ? Infinity : declared;
   const kind = reader.uint8();

@@ -141,22 +141,21 @@ export const inspect = {
 
 function answerAbout(
   stored: StoredHash,
-  question: Exclude<FieldQuery, { type: 'all' | 'any' }>,
+  query: Exclude<FieldQuery, { type: 'all' | 'any' }>,
   wallMs: number,
 ): ReadReply {
   const { version } = stored;
-  if (question.type === 'some')
-    return { type: 'get', value: unexpired(encodeSome(stored, question.at), wallMs), version };
-  if (question.type === 'page') {
+  if (query.type === 'some') return { type: 'get', value: unexpired(encodeSome(stored, query.at), wallMs), version };
+  if (query.type === 'page') {
     return {
       type: 'get',
-      value: encodePage(stored, question.from, question.limit, question.of === 'zset', wallMs),
+      value: encodePage(stored, query.from, query.limit, query.of === 'zset', wallMs),
       version,
     };
   }
   let bytes = 0;
-  const expiryTimes = stored.sweep && question.names.map((name) => stored.expiryOf(name));
-  const values = question.names.map((name, i) => {
+  const expiryTimes = stored.sweep && query.names.map((name) => stored.expiryOf(name));
+  const values = query.names.map((name, i) => {
     if ((expiryTimes?.[i] ?? Infinity) <= wallMs) return undefined;
     const value = bytes > LIMITS.maxValueBytes ? null : stored.storedValue(name);
     if (value === undefined) throw new BucketMissing();

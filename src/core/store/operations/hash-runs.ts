@@ -50,7 +50,7 @@ export function executeAll(keys: StoreKeys, requests: readonly KeyRequest[]): re
     for (const part of parts) {
       if (!isRun(part)) replies.push(keys.part(part));
       else if (part.length === 1) replies.push(keys.part(part[0]));
-      else replies.push(...changeTogether(keys, part));
+      else replies.push(...changeAsBatch(keys, part));
     }
   });
   return replies;
@@ -59,7 +59,7 @@ export function executeAll(keys: StoreKeys, requests: readonly KeyRequest[]): re
 /** Signals that the hash is deleted between two changes, and its TTL with it. */
 class EndsBetween extends Error {}
 
-function changeTogether(keys: StoreKeys, run: Run): readonly KeyReply[] {
+function changeAsBatch(keys: StoreKeys, run: Run): readonly KeyReply[] {
   try {
     return writeOnce(keys, run);
   } catch (error) {
@@ -153,8 +153,8 @@ function homeOf(store: SegmentStore, key: Uint8Array): Uint8Array {
  * @param isNew Whether to start empty regardless of what is stored.
  */
 function draftOf(store: SegmentStore, key: Uint8Array, of: Collection | undefined, isNew: boolean): HashDraft {
-  const isThere = !isNew && store.lookUp(key, store.clockMs) === 'hit' && store.entry.isHash;
-  return store.hashes.draft(key, isThere ? store.hashes.found(key) : undefined, 0, of);
+  const exists = !isNew && store.lookUp(key, store.clockMs) === 'hit' && store.entry.isHash;
+  return store.hashes.draft(key, exists ? store.hashes.found(key) : undefined, 0, of);
 }
 
 /**

@@ -65,9 +65,9 @@ function addCost(
     cost.growth += (grows ? bytes : 0) + records * overhead;
   };
   const addPages = (bytes: number, grows: boolean): void => add(bytes, Math.ceil(bytes / pageBytes), grows);
-  const isThere = store.lookUp(key, store.clockMs) === 'hit';
-  const isLarge = isThere && partition.found.kind === RECORD_HEAD;
-  if (isThere && !isLarge && !entry.isHash) addPages(entry.valueBytes, true);
+  const exists = store.lookUp(key, store.clockMs) === 'hit';
+  const isLarge = exists && partition.found.kind === RECORD_HEAD;
+  if (exists && !isLarge && !entry.isHash) addPages(entry.valueBytes, true);
   const extents = (isLarge ? Extents.of(partition, partition.found) : undefined) ?? new Extents(layout);
   for (const request of before) if (request.type === 'set') addPages(request.value.length, false);
   const headBytes = (extents.length + 8) * HEAD_BYTES_PER_FRAGMENT;

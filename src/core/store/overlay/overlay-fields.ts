@@ -28,7 +28,7 @@ export interface StoredFields {
   readonly overflowBytes: number;
   /** See `KeyListener`. */
   onLargeElements(bytes: number): void;
-  answer(question: FieldQuery): Uint8Array | null;
+  answer(query: FieldQuery): Uint8Array | null;
 }
 
 export interface KnownField {
@@ -119,10 +119,10 @@ export class OverlayFields implements ChangedFields {
   }
 
   /** Answers a field query as the store would (collections/hash-answers.ts). */
-  answer(question: FieldQuery): Uint8Array | null {
-    if (question.type !== 'fields') return this.answerAboutMany(question);
-    this.readAhead(question.names);
-    return encodeNamedFields(question.names.map((name) => this.fieldOf(toLatin1(name), name)));
+  answer(query: FieldQuery): Uint8Array | null {
+    if (query.type !== 'fields') return this.answerAboutMany(query);
+    this.readAhead(query.names);
+    return encodeNamedFields(query.names.map((name) => this.fieldOf(toLatin1(name), name)));
   }
 
   /** Returns whether the collection would be small without its large elements, and fits in one reply with them. */
@@ -134,36 +134,36 @@ export class OverlayFields implements ChangedFields {
     return this.valueBytes <= Math.min(LIMITS.maxDeliveredBytes, largeBytes) + LIMITS.maxTransactionBytes;
   }
 
-  private query(question: FieldQuery): Uint8Array | null {
+  private query(query: FieldQuery): Uint8Array | null {
     const { stored } = this;
     if (stored === undefined) return null;
-    if (stored.overflowBytes <= LIMITS.largeElementBytes) return stored.answer(question);
+    if (stored.overflowBytes <= LIMITS.largeElementBytes) return stored.answer(query);
     // A program that must restart in time slices does so before anything is copied, if that is predictable.
-    if (question.type !== 'some' && question.type !== 'page') stored.onLargeElements(0);
-    const answer = stored.answer(question);
+    if (query.type !== 'some' && query.type !== 'page') stored.onLargeElements(0);
+    const answer = stored.answer(query);
     if (answer !== null && answer.length > LIMITS.largeElementBytes) stored.onLargeElements(answer.length);
     return answer;
   }
 
-  private answerAboutMany(question: Exclude<FieldQuery, { type: 'fields' }>): Uint8Array | null {
+  private answerAboutMany(query: Exclude<FieldQuery, { type: 'fields' }>): Uint8Array | null {
     const { stored, of } = this;
-    if (stored !== undefined && this.changeCount === 0) return this.query(question);
-    switch (question.type) {
+    if (stored !== undefined && this.changeCount === 0) return this.query(query);
+    switch (query.type) {
       case 'all':
         return finished(this.encodeAll());
       case 'any':
         return encodeAny(of, finished(this.encodeAll()));
       case 'some': {
         // New fields get their share of the positions.
-        const at = question.at % this.fieldCount;
+        const at = query.at % this.fieldCount;
         return encodeFields(
           at < this.addedCount
             ? this.added().slice(at, at + 1)
-            : this.asTheyAre(fieldsIn(this.query(question) ?? EMPTY_BYTES)),
+            : this.asTheyAre(fieldsIn(this.query(query) ?? EMPTY_BYTES)),
         );
       }
       case 'page': {
-        const { next, fields } = pageIn(this.query(question));
+        const { next, fields } = pageIn(this.query(query));
         return pageOf(next, encodeFields([...this.asTheyAre(fields), ...(next === 0 ? this.added() : [])]));
       }
     }

@@ -45,11 +45,11 @@ export interface RemoteKeys {
   readonly random: () => number;
   /** Returns whether some read has been answered by a guess, so that a command may see inconsistent data. */
   isGuessing(): boolean;
-  areTogether(a: Uint8Array, b: Uint8Array): boolean;
+  areColocated(a: Uint8Array, b: Uint8Array): boolean;
   /** Returns what has been subtracted from the key's expiry time, because its owner's clock differs. */
   skewOf(key: Uint8Array): number;
   /** Returns the number of clients that are blocked on the key. */
-  takersOf(key: Uint8Array): number;
+  consumersOf(key: Uint8Array): number;
   /** Returns the age that the key's reservation had when the key was locked (watch/reservations.ts). */
   reservedMs?(key: Uint8Array): number | undefined;
   /**
@@ -133,8 +133,8 @@ export class OverlayKey implements ValueKeys {
     readonly usage: Usage;
   };
 
-  /** @param isStoreStill Whether the store stays unchanged for as long as the key is used. */
-  constructor(overlay: OverlayKey['overlay'], key: Uint8Array, read: ReadKey, time: OverlayTime, isStoreStill = true) {
+  /** @param isStoreStable Whether the store stays unchanged for as long as the key is used. */
+  constructor(overlay: OverlayKey['overlay'], key: Uint8Array, read: ReadKey, time: OverlayTime, isStoreStable = true) {
     this.overlay = overlay;
     this.read = read;
     this.timeMs = time.expiredUpToMs;
@@ -164,7 +164,7 @@ export class OverlayKey implements ValueKeys {
             expiredCount,
             valueBytes,
             expiresAtMs,
-            reader: isStoreStill ? reader : undefined,
+            reader: isStoreStable ? reader : undefined,
             overflowBytes: reader?.overflowBytes ?? 0,
             onLargeElements: (bytes) => overlay.listener?.onLargeElements(bytes),
             answer: (hash) => this.ask({ type: 'get', key, hash }),

@@ -347,7 +347,7 @@ export class TransactionOverlay implements CollectionHost {
     let { fields } = from;
     if (fields === undefined) return wrongType(undefined);
     const { of, stored } = fields;
-    if (stored !== undefined && this.knowsCollections && this.remote?.areTogether(from.seen.key, key) !== false) {
+    if (stored !== undefined && this.knowsCollections && this.remote?.areColocated(from.seen.key, key) !== false) {
       this.renames.push({ type: 'change-hash', key, change: { type: 'rename', from: from.seen.key, of } });
     } else if (stored !== undefined) {
       from.checkSize();

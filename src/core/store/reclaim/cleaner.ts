@@ -18,7 +18,7 @@ import type { PartitionStore } from '../segments/partition-store.js';
 import type { Placement } from '../segments/placement.js';
 import { RecordView } from '../segments/record.js';
 import { type Head, HEADS, type Segment } from '../segments/segment.js';
-import type { MemoryCap } from './memory-cap.js';
+import type { MemoryLimiter } from './memory-cap.js';
 
 /**
  * The live share that cleaning aims for in raft mode, and near the memory limit. Under uniform overwriting, each byte
@@ -66,7 +66,7 @@ export class Cleaner {
   toleratedDeadBytes = 0;
   private readonly store: PartitionStore;
   private readonly commands: LocationCommands;
-  private readonly cap: MemoryCap;
+  private readonly cap: MemoryLimiter;
   private readonly placement: Placement;
   private readonly finishesAtRest: boolean;
   private readonly view = new RecordView();
@@ -83,7 +83,7 @@ export class Cleaner {
   constructor(
     store: PartitionStore,
     commands: LocationCommands,
-    cap: MemoryCap,
+    cap: MemoryLimiter,
     placement: Placement,
     finishesAtRest = false,
   ) {

@@ -44,7 +44,7 @@ import type { Values } from '../segments/values.js';
 import type { Cleaner } from './cleaner.js';
 import type { PartialDeletes } from './expirer.js';
 import { LastingSegments } from './lasting-segments.js';
-import type { MemoryCap } from './memory-cap.js';
+import type { MemoryLimiter } from './memory-cap.js';
 import { Probation } from './probation.js';
 import { TtlVictims } from './ttl-victims.js';
 
@@ -68,7 +68,7 @@ const WORTH_EMPTYING_SHARE = 1 / 8;
 export interface EvictorDeps {
   readonly partition: PartitionStore;
   readonly commands: LocationCommands;
-  readonly cap: MemoryCap;
+  readonly cap: MemoryLimiter;
   readonly placement: Placement;
   readonly cleaner: Cleaner;
   readonly values: Values;
@@ -88,7 +88,7 @@ export class Evictor {
   readonly lasting: LastingSegments;
   private readonly store: PartitionStore;
   private readonly commands: LocationCommands;
-  private readonly cap: MemoryCap;
+  private readonly cap: MemoryLimiter;
   private readonly placement: Placement;
   private readonly cleaner: Cleaner;
   private readonly values: Values;

@@ -251,7 +251,7 @@ export class PartialDeletes {
     this.awaited = 0;
     let freed = 0;
     for (const each of before) {
-      if (!this.isThere(each)) continue;
+      if (!this.exists(each)) continue;
       if (this.readHead(each)) freed += this.end(this.store.tagOf(this.view), each.location, this.view, each.reason);
       else this.begun.push(each);
     }
@@ -271,7 +271,7 @@ export class PartialDeletes {
   private firstMissing(): number {
     while (this.begun[0] !== undefined) {
       const [first] = this.begun;
-      if (this.isThere(first)) {
+      if (this.exists(first)) {
         if (!this.readHead(first)) return segmentOf(first.location);
         return this.values.missingSegment(this.view);
       }
@@ -281,7 +281,7 @@ export class PartialDeletes {
   }
 
   /** Returns whether the head is still at its location. Its bytes may not be available locally. */
-  private isThere({ location, serial }: Begun): boolean {
+  private exists({ location, serial }: Begun): boolean {
     const segment = this.store.table.maybe(segmentOf(location));
     return segment?.serial === serial && segment.isLive(offsetOf(location));
   }

@@ -71,7 +71,7 @@ export interface MemoryRules {
 /** The share of `liveLimitBytes` up to which a store has headroom. */
 const HEADROOM_SHARE = 0.8;
 
-export const NO_CAP: MemoryRules = { maxBytes: Infinity, policy: 'noeviction' };
+export const NO_LIMIT: MemoryRules = { maxBytes: Infinity, policy: 'noeviction' };
 
 export function sameRules(a: MemoryRules, b: MemoryRules): boolean {
   return (
@@ -108,7 +108,7 @@ export interface SharedMemory {
   isShared(number: number): boolean;
 }
 
-export class MemoryCap {
+export class MemoryLimiter {
   /** See `MemoryRules.keepsLarge`. */
   keepsLarge = false;
   /** See `MemoryRules.knowsCollections`. */

@@ -14,7 +14,7 @@ import type { Cleaner } from './cleaner.js';
 import type { EvictionPolicy } from './eviction-policy.js';
 import type { Evictor } from './evictor.js';
 import type { Expirer } from './expirer.js';
-import type { MemoryCap } from './memory-cap.js';
+import type { MemoryLimiter } from './memory-cap.js';
 import type { SpaceAllocator } from './space-allocator.js';
 
 /** The minimum dead share of a segment that is cleaned only to free memory. */
@@ -50,7 +50,7 @@ export interface ReliefTerms {
 }
 
 export interface ReclaimDeps {
-  readonly cap: MemoryCap;
+  readonly cap: MemoryLimiter;
   readonly cleaner: Cleaner;
   readonly expirer: Expirer;
   readonly evictor: Evictor;

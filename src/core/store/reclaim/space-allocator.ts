@@ -10,7 +10,7 @@ import type { Values } from '../segments/values.js';
 import type { Cleaner } from './cleaner.js';
 import type { Evictor } from './evictor.js';
 import type { Expirer } from './expirer.js';
-import type { MemoryCap } from './memory-cap.js';
+import type { MemoryLimiter } from './memory-cap.js';
 
 /** The bytes that expiry scans to free space for a value that does not fit. */
 const EXPIRY_SCAN_BYTES = 64 * 1024;
@@ -22,7 +22,7 @@ const MAX_CLEANINGS = 32;
 /** The parts of a store that are needed to free space. */
 export interface SpaceAllocatorDeps {
   readonly partition: PartitionStore;
-  readonly cap: MemoryCap;
+  readonly cap: MemoryLimiter;
   readonly placement: Placement;
   readonly cleaner: Cleaner;
   readonly values: Values;

@@ -12,7 +12,7 @@ import { type Location, locationAt, offsetOf, segmentOf } from '../segments/layo
 import type { PartitionStore } from '../segments/partition-store.js';
 import { RECORD_LAZY_FREE, RecordView } from '../segments/record.js';
 import type { Segment } from '../segments/segment.js';
-import type { MemoryCap } from './memory-cap.js';
+import type { MemoryLimiter } from './memory-cap.js';
 
 /** The number of records that one eviction samples. Redis takes 5 and a pool of 16. */
 const SAMPLES = 16;
@@ -26,13 +26,13 @@ export class TtlVictims {
   /** Non-local segments that stay due only for expiring fields or lazy frees. Rebuilding one again would free nothing. */
   readonly exhausted = new WeakSet<Segment>();
   private readonly store: PartitionStore;
-  private readonly cap: MemoryCap;
+  private readonly cap: MemoryLimiter;
   private readonly isEvictable: (view: RecordView) => boolean;
   private readonly view = new RecordView();
   private readonly cursor = new IndexCursor();
 
   /** @param isEvictable whether a value can be evicted through this record of it */
-  constructor(store: PartitionStore, cap: MemoryCap, isEvictable: (view: RecordView) => boolean) {
+  constructor(store: PartitionStore, cap: MemoryLimiter, isEvictable: (view: RecordView) => boolean) {
     this.store = store;
     this.cap = cap;
     this.isEvictable = isEvictable;

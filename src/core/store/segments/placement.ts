@@ -4,7 +4,7 @@
  * cleaning. Placement is a function of the request sequence, so replicas in raft mode place alike without coordination.
  */
 import { assert } from '../../../base/assert.js';
-import type { MemoryCap } from '../reclaim/memory-cap.js';
+import type { MemoryLimiter } from '../reclaim/memory-cap.js';
 import type { LocationCommands } from './location-commands.js';
 import type { PartitionStore } from './partition-store.js';
 import { type Head, NO_STRIPE } from './segment.js';
@@ -12,11 +12,11 @@ import { type Head, NO_STRIPE } from './segment.js';
 export class Placement {
   private readonly store: PartitionStore;
   private readonly commands: LocationCommands;
-  private readonly cap: MemoryCap;
+  private readonly cap: MemoryLimiter;
   /** The numbers of the open segments; 0 for none. */
   private readonly heads: Record<Head, number> = { write: 0, move: 0 };
 
-  constructor(store: PartitionStore, commands: LocationCommands, cap: MemoryCap) {
+  constructor(store: PartitionStore, commands: LocationCommands, cap: MemoryLimiter) {
     this.store = store;
     this.commands = commands;
     this.cap = cap;

@@ -18,7 +18,7 @@ import { Cleaner } from '../reclaim/cleaner.js';
 import { type EvictionPolicy, tracksReads } from '../reclaim/eviction-policy.js';
 import { Evictor } from '../reclaim/evictor.js';
 import { Expirer, PartialDeletes } from '../reclaim/expirer.js';
-import { MemoryCap } from '../reclaim/memory-cap.js';
+import { MemoryLimiter } from '../reclaim/memory-cap.js';
 import { Reclaim, type ReliefTerms, type WantedSegment } from '../reclaim/reclaim.js';
 import { SpaceAllocator } from '../reclaim/space-allocator.js';
 import { HEAD_VALUE_BYTES } from './fragments.js';
@@ -50,7 +50,7 @@ const CHANGE_BYTES = 32;
 export class SegmentStore {
   readonly partition: PartitionStore;
   readonly commands: LocationCommands;
-  readonly cap: MemoryCap;
+  readonly cap: MemoryLimiter;
   readonly placement: Placement;
   readonly cleaner: Cleaner;
   readonly values: Values;
@@ -98,7 +98,7 @@ export class SegmentStore {
     );
     const commands = options.intercept?.(this.partition) ?? this.partition;
     this.commands = commands;
-    this.cap = new MemoryCap(this.partition);
+    this.cap = new MemoryLimiter(this.partition);
     this.cap.restore(options.maxBytes ?? Infinity, options.policy ?? 'noeviction', 0);
     this.placement = new Placement(this.partition, commands, this.cap);
     this.cleaner = new Cleaner(this.partition, commands, this.cap, this.placement, options.cleansAtRest);
@@ -346,8 +346,8 @@ export class SegmentStore {
     this.advanceClock(nowMs);
     const { partition } = this;
     const tag = partition.keyTag(key);
-    const isThere = this.holds(condition ?? { type: 'present' }, tag, key) && this.holds({ type: 'present' }, tag, key);
-    if (!isThere) {
+    const exists = this.holds(condition ?? { type: 'present' }, tag, key) && this.holds({ type: 'present' }, tag, key);
+    if (!exists) {
       this.tidy(0);
       return false;
     }
@@ -477,7 +477,7 @@ export class SegmentStore {
    * memory are then refused until deletes, expiry or eviction have brought the store below it, incrementally over the
    * following calls.
    */
-  setCap(maxBytes: number, policy: EvictionPolicy, keepsLarge = false): void {
+  setLimit(maxBytes: number, policy: EvictionPolicy, keepsLarge = false): void {
     this.cap.policy = policy;
     this.cap.keepsLarge = keepsLarge;
     this.cap.setMaxBytes(maxBytes);
@@ -522,15 +522,15 @@ export class SegmentStore {
   private holds(condition: Condition, tag: number, key: Uint8Array): boolean {
     const { found } = this.partition;
     const location = this.partition.find(tag, key, 0, key.length);
-    const isThere =
+    const exists =
       location !== 0 && !this.isBroken(tag, location) && (found.expiresAtMs === 0 || found.expiresAtMs > this.clock);
     switch (condition.type) {
       case 'absent':
-        return !isThere;
+        return !exists;
       case 'present':
-        return isThere;
+        return exists;
       case 'version':
-        return isThere && found.version === condition.version;
+        return exists && found.version === condition.version;
     }
   }
 

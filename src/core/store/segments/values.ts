@@ -9,7 +9,7 @@ import { recordsUnder, type VisitContent } from '../collections/bucket-records.j
 import { decodeHashHead } from '../collections/hash-head.js';
 import { LazyFree } from '../collections/lazy-free.js';
 import { recounted, MARK_BYTE, type MarkedCounts, NONE_MARKED } from '../databases.js';
-import type { MemoryCap } from '../reclaim/memory-cap.js';
+import type { MemoryLimiter } from '../reclaim/memory-cap.js';
 import type { KeyEventBuffer } from '../watch/key-event-buffer.js';
 import { visitRange } from './extents.js';
 import { decodeHeadValue, encodeHeadValue, hasExtents } from './fragments.js';
@@ -64,7 +64,7 @@ export class Values {
   /** The buffer that is notified of each key that changes or is removed. It is not part of the state. */
   keyEvents: KeyEventBuffer | undefined;
   readonly remains: LazyFree;
-  private readonly cap: MemoryCap;
+  private readonly cap: MemoryLimiter;
   private readonly head = new RecordView();
   private readonly store: PartitionStore;
   private readonly commands: LocationCommands;
@@ -83,7 +83,7 @@ export class Values {
   private keyTotal = 0;
   private markedKeys = NONE_MARKED;
 
-  constructor(store: PartitionStore, commands: LocationCommands, placement: Placement, cap: MemoryCap) {
+  constructor(store: PartitionStore, commands: LocationCommands, placement: Placement, cap: MemoryLimiter) {
     this.remains = new LazyFree(store, commands, placement);
     this.cap = cap;
     this.store = store;

@@ -79,7 +79,7 @@ export class SegmentKvSnapshot implements StoreSnapshot {
       frames.push(frame);
       bytes += frame.length;
       // The store may release several segments between two pieces.
-      if (this.segments.holdsAlone && bytes < JOINED_BYTES) continue;
+      if (this.segments.pinsReleasedSegment && bytes < JOINED_BYTES) continue;
       yield withLengths(frames);
       frames = [];
       bytes = 0;

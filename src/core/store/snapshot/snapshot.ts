@@ -24,7 +24,7 @@ export interface StoreSnapshot {
   readonly sizeBytes: number;
   readonly segmentCount: number;
   /** Whether a segment that the store has released is still waiting for its frame. */
-  readonly holdsAlone: boolean;
+  readonly pinsReleasedSegment: boolean;
   /**
    * Yields the frames, starting with the header. The caller owns each frame, and at most one segment is copied at a
    * time. Iterate it only once.
@@ -38,7 +38,7 @@ export interface StoreSnapshot {
 interface Waiting {
   readonly image: SegmentImage;
   /** Returns false if the bytes were copied, or while the store also holds them. */
-  readonly isHeldAlone: () => boolean;
+  readonly isSoleOwner: () => boolean;
   readonly unpin: () => void;
 }
 
@@ -60,22 +60,22 @@ export function cutSnapshot(store: SegmentStore): StoreSnapshot {
     },
     store.partition.hash,
   );
-  const heldAlone = (): Waiting | undefined => {
+  const firstReleased = (): Waiting | undefined => {
     if (store.pool.lingeringBytes === 0) return undefined;
-    for (const each of waiting) if (each.isHeldAlone()) return each;
+    for (const each of waiting) if (each.isSoleOwner()) return each;
     return undefined;
   };
   return {
     sizeBytes: sizeBytes + header.length,
     segmentCount,
-    get holdsAlone() {
-      return heldAlone() !== undefined;
+    get pinsReleasedSegment() {
+      return firstReleased() !== undefined;
     },
     *frames() {
       yield header;
       while (waiting.size > 0) {
         const [first] = waiting;
-        const next = heldAlone() ?? first;
+        const next = firstReleased() ?? first;
         assert(next !== undefined, 'a segment waits');
         const frame = encodeSegment(next.image);
         waiting.delete(next);
@@ -93,12 +93,12 @@ export function cutSnapshot(store: SegmentStore): StoreSnapshot {
 function pinned(segment: Segment): Waiting {
   const { bytes } = segment;
   const image = imageOf(segment, bytes.subarray(0, segment.length));
-  return { image, isHeldAlone: () => segment.bytes !== bytes, unpin: segment.pin() };
+  return { image, isSoleOwner: () => segment.bytes !== bytes, unpin: segment.pin() };
 }
 
 function copied(segment: Segment): Waiting {
   const image = imageOf(segment, segment.bytes.slice(0, segment.length));
-  return { image, isHeldAlone: () => false, unpin: () => undefined };
+  return { image, isSoleOwner: () => false, unpin: () => undefined };
 }
 
 /** Loads frames into an empty store. */
@@ -132,7 +132,8 @@ export class SnapshotLoader {
         return;
       case 'segment':
         if (this.expected === undefined) throw corrupt('it does not begin with its header');
-        if (this.target.partition.table.maybe(frame.image.number) !== undefined) throw corrupt('a segment comes twice');
+        if (this.target.partition.table.maybe(frame.image.number) !== undefined)
+          throw corrupt('a segment is duplicated');
         if (!this.target.partition.restoreSegment(frame.image, true)) throw corrupt('live records do not add up');
         this.loaded++;
         return;
@@ -142,7 +143,7 @@ export class SnapshotLoader {
   /** Finishes the load, after which the store is ready for use. */
   finish(): void {
     if (this.expected !== this.loaded) {
-      throw corrupt(`${this.loaded} of ${this.expected ?? 'an unknown number of'} segments came`);
+      throw corrupt(`${this.loaded} of ${this.expected ?? 'an unknown number of'} segments were received`);
     }
     this.target.partition.restoreCounters(this.opened, this.headless);
     restoreDecisionState(this.target, this.decisionState);

@@ -9,14 +9,14 @@ import { ByteWriter } from '../../../base/byte-writer.js';
 import { ITEMS_PER_PIECE, type Paced } from '../../../base/paced.js';
 import { type PendingBytes, pendingLists, writeRawPaced } from '../../../base/paced-bytes.js';
 
-export const STAGED_SIGN = 132;
+export const STAGED_TAG = 132;
 
-/** Covers the sign, and the free space that a ByteWriter requires before a varint. */
+/** Covers the type tag, and the free space that a ByteWriter requires before a varint. */
 const SPARE_BYTES = 16;
 
 export function* asStagedProgram(keys: readonly Uint8Array[], program: Uint8Array | PendingBytes): Paced<Uint8Array> {
   const declared = yield* pendingLists([keys]);
-  const writer = new ByteWriter(declared.length + program.length + SPARE_BYTES).uint8(STAGED_SIGN);
+  const writer = new ByteWriter(declared.length + program.length + SPARE_BYTES).uint8(STAGED_TAG);
   yield* declared.writeTo(writer);
   yield* program instanceof Uint8Array ? writeRawPaced(writer, program) : program.writeTo(writer);
   return writer.finishView();

@@ -15,7 +15,7 @@ export type KeyState = 'present' | 'absent' | 'unknown';
 
 export interface KeyWatcher {
   /** The number of this watcher's clients that are waiting to pop from the key. */
-  readonly takers: number;
+  readonly consumers: number;
   /**
    * Reports that the key may have changed; a read that starts now sees the change. It is called in the middle of a
    * change that may never be committed, so it must only take note. Returns the invalidation that replies about the key
@@ -90,10 +90,10 @@ export class KeyWatch {
     return () => void this.ofAllKeys.delete(watcher);
   }
 
-  takersOf(key: Uint8Array): number {
-    let takers = 0;
-    for (const watcher of this.watchersOf(key) ?? []) takers += watcher.takers;
-    return takers;
+  consumersOf(key: Uint8Array): number {
+    let consumers = 0;
+    for (const watcher of this.watchersOf(key) ?? []) consumers += watcher.consumers;
+    return consumers;
   }
 
   /**

@@ -26,7 +26,7 @@ import { readControlMessage, writeControlMessage } from './control-messages.js';
 import { readNodeIdentity, senderOf } from './peer-messages.js';
 
 /** A peer that disappears silently is dropped after four keepalive intervals. */
-const TIMINGS: LinkTimings = { keepaliveMs: 1_000, greetingMs: 2_000 };
+const TIMINGS: LinkTimings = { keepaliveMs: 1_000, handshakeMs: 2_000 };
 const END = 0;
 const RAFT = 1;
 const CONTROL = 2;

@@ -118,10 +118,10 @@ function readHeartbeat(heartbeat: wire.Heartbeat): Heartbeat {
 }
 
 function writeReply(reply: HeartbeatReply): wire.HeartbeatReply {
-  const troubles = reply.troubles.map((trouble) => ({
-    ...trouble,
-    over: [...trouble.over],
-    silent: [...trouble.silent],
+  const troubles = reply.troubles.map((unavailable) => ({
+    ...unavailable,
+    over: [...unavailable.over],
+    silent: [...unavailable.silent],
   }));
   const exceptGroups = [...reply.exceptGroups];
   const unreachable = [...reply.unreachable];
@@ -137,8 +137,8 @@ function readReply(reply: wire.HeartbeatReply): HeartbeatReply {
   };
 }
 
-function readUnavailableGroup(trouble: wire.GroupTrouble): UnavailableGroup {
-  return { ...trouble, over: trouble.over.map(readNodeId), silent: trouble.silent.map(readNodeId) };
+function readUnavailableGroup(unavailable: wire.GroupTrouble): UnavailableGroup {
+  return { ...unavailable, over: unavailable.over.map(readNodeId), silent: unavailable.silent.map(readNodeId) };
 }
 
 function readDeclaration({ learner, ...declaration }: wire.Declaration): Declaration {

@@ -24,7 +24,7 @@ import type { RaftMessages } from '../generated/dcache/v1/raft.js';
 import { fromGrpcError } from '../status.js';
 import { type Lane, ControlSendQueue } from './control-link.js';
 import { writeControlMessage } from './control-messages.js';
-import { greetPeer, openMessageStream } from './peer-calls.js';
+import { sayHello, openMessageStream } from './peer-calls.js';
 
 const HELLO_TIMEOUT_MS = 1_000;
 const TRIES_FOR_LINKS = 3;
@@ -115,7 +115,7 @@ export class PeerLink {
     const client = openChannel(this.peer.controlAddress, LIMITS.maxPeerMessageBytes, this.dialer);
     this.client = client;
     try {
-      const other = await greetPeer(client, this.peer.controlAddress, this.listener.nodeIdentity(), HELLO_TIMEOUT_MS);
+      const other = await sayHello(client, this.peer.controlAddress, this.listener.nodeIdentity(), HELLO_TIMEOUT_MS);
       this.checkIdentity(other);
       const knowsLinks = featuresOf(other.newestVersion).controlLinks;
       const links = knowsLinks && this.client === client ? await this.openLinks(client) : undefined;

@@ -40,7 +40,7 @@ export class PeerServer {
   private readonly logger: Logger;
   private readonly guard: PortGuard;
   /** Called when an admitted peer has sent its handshake. */
-  private readonly onGreeted: (nodeIdentity: NodeIdentity) => void;
+  private readonly onHandshake: (nodeIdentity: NodeIdentity) => void;
   private handler: PeerHandler | undefined;
   /** One function per open message stream, which closes that stream. */
   private readonly streams = new Set<(error: DcacheError) => void>();
@@ -48,16 +48,16 @@ export class PeerServer {
 
   constructor(
     logger: Logger,
-    onGreeted: (nodeIdentity: NodeIdentity) => void = () => undefined,
+    onHandshake: (nodeIdentity: NodeIdentity) => void = () => undefined,
     guard: PortGuard = OPEN_PORT,
   ) {
     this.guard = guard;
     this.logger = logger;
-    this.onGreeted = onGreeted;
+    this.onHandshake = onHandshake;
     this.server = createGrpcServer(LIMITS.maxPeerMessageBytes, 'nodes');
     this.server.addService(serviceDefinition(RaftDefinition), {
       hello: (call: ServerUnaryCall<HelloRequest, HelloResponse>, answer: sendUnaryData<HelloResponse>) =>
-        this.answer(answer, () => Promise.resolve({ speaker: this.greet(call.request) })),
+        this.answer(answer, () => Promise.resolve({ speaker: this.answerHello(call.request) })),
       join: (call: ServerUnaryCall<JoinRequest, JoinResponse>, answer: sendUnaryData<JoinResponse>) =>
         this.answer(answer, async () => {
           const { speaker, replaces } = call.request;
@@ -115,11 +115,11 @@ export class PeerServer {
     return this.handler;
   }
 
-  private greet(request: HelloRequest): HelloResponse['speaker'] {
+  private answerHello(request: HelloRequest): HelloResponse['speaker'] {
     const handler = this.ready();
     const nodeIdentity = readNodeIdentity(request.speaker);
     handler.admitPeer(nodeIdentity);
-    this.onGreeted(nodeIdentity);
+    this.onHandshake(nodeIdentity);
     return handler.nodeIdentity();
   }
 

@@ -8,7 +8,7 @@ import type { PeerMessage, SnapshotMessage } from '../../../core/raft/messages.j
 import type { BackoffRange } from '../../link/backoff.js';
 import { PLAIN, type Dialer } from '../../security/dialer.js';
 import { openChannel, whyUnsafe } from '../channel.js';
-import { greetPeer, joinThrough } from './peer-calls.js';
+import { sayHello, joinThrough } from './peer-calls.js';
 import { PEER_PAUSES, PeerLink, type PeerLinkListener } from './peer-link.js';
 import { streamSnapshot } from './snapshot-stream.js';
 
@@ -50,7 +50,7 @@ export class GrpcPeerTransport implements PeerTransport {
   }
 
   /** Ends the reconnect backoff for a peer that has just sent this node a handshake. */
-  onGreeted({ raftId, incarnation }: NodeIdentity): void {
+  onHandshake({ raftId, incarnation }: NodeIdentity): void {
     this.links.get(raftId)?.resetBackoff(incarnation);
   }
 
@@ -66,7 +66,7 @@ export class GrpcPeerTransport implements PeerTransport {
   }
 
   hello(controlAddress: string, timeoutMs: number): Promise<NodeIdentity> {
-    return this.once(controlAddress, (client) => greetPeer(client, controlAddress, this.nodeIdentity(), timeoutMs));
+    return this.once(controlAddress, (client) => sayHello(client, controlAddress, this.nodeIdentity(), timeoutMs));
   }
 
   join(controlAddress: string, replaces: boolean, timeoutMs: number): Promise<JoinAnswer> {

@@ -202,7 +202,7 @@ function writeFields(request: KvRequest): WireRequest {
   switch (request.type) {
     case 'get': {
       const { key, range, notesMiss, hash } = request;
-      return { $case: 'get', value: { key, range, notesMiss, hash: hash && writtenQuestion(hash) } };
+      return { $case: 'get', value: { key, range, notesMiss, hash: hash && encodedFieldQuery(hash) } };
     }
     case 'set': {
       const { key, value, lifetime, returnOld } = request;
@@ -254,8 +254,8 @@ function writeFields(request: KvRequest): WireRequest {
   }
 }
 
-function writtenQuestion(question: FieldQuery): Uint8Array {
-  return written((writer) => encodeFieldQuery(writer, question));
+function encodedFieldQuery(query: FieldQuery): Uint8Array {
+  return written((writer) => encodeFieldQuery(writer, query));
 }
 
 function written(write: (writer: ByteWriter) => void): Uint8Array {

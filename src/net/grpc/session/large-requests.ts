@@ -7,13 +7,13 @@ import { LIMITS } from '../../../base/limits.js';
 import { largeValueOf } from '../../../core/store/request-sizes.js';
 import type { KvRequest } from '../../../core/store/requests.js';
 import { isScripted, isStaged, type ScriptedTransaction } from '../../../core/store/scripts.js';
-import { STAGED_SIGN } from '../../../core/store/staged/staged-program.js';
+import { STAGED_TAG } from '../../../core/store/staged/staged-program.js';
 
 export type ValueRequest = Extract<KvRequest, { type: 'set' | 'append' | 'overwrite' }>;
 export type StreamedRequest = ValueRequest | ScriptedTransaction;
 
 /** Replaces a program that follows in pieces, so that its request still counts as staged. */
-const PROGRAM_STUB = Uint8Array.of(STAGED_SIGN);
+const PROGRAM_STUB = Uint8Array.of(STAGED_TAG);
 
 export function isStreamable(request: KvRequest): request is StreamedRequest {
   return request.type === 'set' || request.type === 'append' || request.type === 'overwrite' || isStaged(request);

@@ -33,7 +33,7 @@ export const EMPTY_RESPONSE: SessionResponse = {
 
 /** The writable side of the stream. */
 export interface SessionSink {
-  write(message: SessionResponse, onTaken?: () => void): boolean;
+  write(message: SessionResponse, onHandled?: () => void): boolean;
   once(event: 'drain', listener: () => void): unknown;
 }
 
@@ -149,14 +149,14 @@ export class SessionReplies {
     const { isFirst, forwardingPort } = this;
     this.isFirst = false;
     const { valuePieceBytes: pieceBytes, largeValueBytes } = LIMITS;
-    const isTaken = this.sink.write({
+    const isAccepted = this.sink.write({
       ...EMPTY_RESPONSE,
       ...(isFirst ? { pieceBytes, largeValueBytes, forwardingPort, linkVersion: CLIENT_LINK_VERSION } : {}),
       replies: this.takeBatch(),
       topology,
       grants: this.grants.splice(0),
     });
-    if (isTaken) return;
+    if (isAccepted) return;
     this.blocked = true;
     this.sink.once('drain', () => {
       this.blocked = false;

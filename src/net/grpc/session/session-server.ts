@@ -86,7 +86,7 @@ export class SessionServer {
       check: (request, valueBytes) => service.check(authContext, request, valueBytes),
       mayReturn: () => service.knownFeatures?.stagedBatches === true,
       onGrant: (id) => this.replies.addGrant(id),
-      onWhole: ({ id, request, forwarded, timeLeftMs, release }) => {
+      onComplete: ({ id, request, forwarded, timeLeftMs, release }) => {
         const work = { id, request, forwarded, timeoutMs: timeLeftMs, release };
         void this.serve({ ...work, startedAtMs: performance.now() });
       },

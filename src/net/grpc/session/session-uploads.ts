@@ -13,7 +13,7 @@ import { isCut, isStreamable, joinRequest, type StreamedRequest, type ValueReque
 import { IncomingValues } from './value-pieces.js';
 
 /** A request whose value is complete. */
-export interface WholeUpload {
+export interface CompleteUpload {
   readonly id: number;
   readonly request: KvRequest;
   readonly forwarded: boolean;
@@ -35,7 +35,7 @@ export interface SessionUploadsDeps {
   mayReturn(): boolean;
   /** Called when the value of that request may be sent. */
   onGrant(id: number): void;
-  onWhole(upload: WholeUpload): void;
+  onComplete(upload: CompleteUpload): void;
   /** Called when the request is refused, and so definitely has no effect. */
   onRefused(id: number, error: DcacheError): void;
 }
@@ -187,7 +187,7 @@ export class SessionUploads {
     memory.awaitClient(claim, undefined);
     const timeLeftMs = Math.max(1, Math.floor(upload.deadlineMs - performance.now()));
     const release = (): void => memory.release(claim);
-    this.deps.onWhole({ id, request: joinRequest(upload.request, value), forwarded, timeLeftMs, release });
+    this.deps.onComplete({ id, request: joinRequest(upload.request, value), forwarded, timeLeftMs, release });
   }
 
   private onTooSlow(id: number, timeoutMs: number): void {

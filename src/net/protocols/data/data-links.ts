@@ -61,7 +61,7 @@ export interface DataLinksOptions {
 /** The default timings. A peer that silently disappears is given up after four keepalive intervals. */
 export const DEFAULT_TIMINGS: DataLinkTimings = {
   keepaliveMs: 750,
-  greetingMs: 2_000,
+  handshakeMs: 2_000,
   firstPauseMs: 50,
   longestPauseMs: 1_000,
 };

@@ -52,7 +52,7 @@ export class InboundLink implements LinkProtocol {
   private readonly reconnector: Reconnector;
   private link: Link | undefined;
   /** The incarnation that completed the handshake on `link`, and when it did. */
-  private greeted: { readonly member: GroupMember; readonly sinceMs: number } | undefined;
+  private identified: { readonly member: GroupMember; readonly sinceMs: number } | undefined;
   /** The reason for the last refusal. It is reported once, regardless of the number of retries. */
   private refusal = '';
   private closed = false;
@@ -89,10 +89,10 @@ export class InboundLink implements LinkProtocol {
   onEstablished(response: Uint8Array): void {
     const { scheduler, handler, record } = this.deps;
     const { nodeId, incarnation } = readHandshake(response);
-    this.greeted = { member: { nodeId, incarnation }, sinceMs: scheduler.nowMs() };
+    this.identified = { member: { nodeId, incarnation }, sinceMs: scheduler.nowMs() };
     this.refusal = '';
     record.logger.info({ peer: nodeId, incarnation }, 'data link connected');
-    handler.onIncoming(this.greeted.member);
+    handler.onIncoming(this.identified.member);
   }
 
   onFrames(frames: readonly Frame[]): boolean {
@@ -103,25 +103,25 @@ export class InboundLink implements LinkProtocol {
       record.received.bytes.add(payload.length);
       messages = messages.length === 0 ? messagesIn(payload) : messages.concat(messagesIn(payload));
     }
-    if (this.greeted === undefined || messages.length === 0) return true;
+    if (this.identified === undefined || messages.length === 0) return true;
     record.received.messages.add(messages.length);
-    handler.onMessages(this.greeted.member, messages);
+    handler.onMessages(this.identified.member, messages);
     return !messages.some(isKept);
   }
 
   onClosed({ fault, cause }: LinkEnd): void {
-    const { greeted, deps, peer } = this;
+    const { identified, deps, peer } = this;
     const { record, scheduler, timings } = deps;
-    this.greeted = undefined;
+    this.identified = undefined;
     if (fault !== undefined) record.noteFault(peer.nodeId, fault);
-    if (greeted === undefined) record.logger.debug({ peer: peer.nodeId, cause }, 'data link cannot be established');
+    if (identified === undefined) record.logger.debug({ peer: peer.nodeId, cause }, 'data link cannot be established');
     else {
       record.logger.info({ peer: peer.nodeId, cause }, 'data link disconnected');
       // A link that breaks right after its handshake keeps its backoff.
-      if (scheduler.nowMs() - greeted.sinceMs >= timings.longestPauseMs) this.reconnector.reset();
+      if (scheduler.nowMs() - identified.sinceMs >= timings.longestPauseMs) this.reconnector.reset();
     }
     if (!this.closed) this.reconnector.schedule();
-    if (greeted !== undefined && !this.silent) deps.handler.onIncoming(greeted.member);
+    if (identified !== undefined && !this.silent) deps.handler.onIncoming(identified.member);
   }
 
   private dial(): void {

@@ -6,7 +6,7 @@ import type { LinkTimings } from '../../link/link.js';
 import type { Dialer } from '../../security/dialer.js';
 import { RpcClient, type RpcClientDeps } from './rpc-client.js';
 
-const TIMINGS: LinkTimings = { keepaliveMs: 1_000, greetingMs: 2_000 };
+const TIMINGS: LinkTimings = { keepaliveMs: 1_000, handshakeMs: 2_000 };
 
 export interface ClientLinkDeps extends Pick<RpcClientDeps, 'askBySession' | 'onOver'> {
   /** The id of the cluster that the client expects. */

@@ -27,7 +27,7 @@ import type { PubSub } from '../pubsub/pubsub.js';
 import { ForwardingServer } from './forwarding-server.js';
 
 /** The timings allow for a client that is busy with other work for seconds. */
-const TIMINGS: LinkTimings = { keepaliveMs: 5_000, greetingMs: 2_000 };
+const TIMINGS: LinkTimings = { keepaliveMs: 5_000, handshakeMs: 2_000 };
 
 export class ClientLinks {
   private readonly service: RpcServer;

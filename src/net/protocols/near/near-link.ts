@@ -13,7 +13,7 @@ import { type LinkTimings, Link, type LinkProtocol, type LinkLimits, type DialOp
 import type { Dialer } from '../../security/dialer.js';
 import { messagesIn, type NearCodec, TO_HOLDER, TO_NODE } from './near-codec.js';
 
-const TIMINGS: LinkTimings = { keepaliveMs: 2_000, greetingMs: 2_000 };
+const TIMINGS: LinkTimings = { keepaliveMs: 2_000, handshakeMs: 2_000 };
 const BATCH_BYTES = 64 * 1024;
 const NEAR_LIMITS: LinkLimits = {
   // The largest message is a renewal that releases every key that a node can have promised.

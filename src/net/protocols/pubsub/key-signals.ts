@@ -13,7 +13,7 @@ import { Waits } from '../../../service/waiting/waits.js';
 import type { Link } from '../../link/link.js';
 import type { LinkPool } from '../../link/link-pool.js';
 import type { PeerLink } from './peer-link.js';
-import { type Answer, type Question, NOTHING } from './questions.js';
+import { type Answer, type PubSubRequest, NOTHING } from './questions.js';
 
 export interface KeySignalsDeps {
   readonly topology: Pick<TopologyUpdates, 'current' | 'listen'>;
@@ -24,7 +24,7 @@ export interface KeySignalsDeps {
 
 /** Serves the requests that one other node sends about keys. */
 export interface KeyResponder {
-  answer(question: Question): Answer | Promise<Answer>;
+  answer(request: PubSubRequest): Answer | Promise<Answer>;
   close(): void;
 }
 
@@ -63,25 +63,25 @@ export class KeySignals {
       // That node detects missed signals when its own link closes.
       if ((await this.links.to(from)?.ask({ type: 'changed', names })) === undefined) link.close();
     });
-    const answer: KeyResponder['answer'] = (question) => {
-      switch (question.type) {
+    const answer: KeyResponder['answer'] = (request) => {
+      switch (request.type) {
         case 'turn':
           return keeper
-            .untilTurn(question.ticket)
+            .untilTurn(request.ticket)
             .then((turn) => ({ numbers: [Number(turn !== 'left'), Number(turn === 'present')], names: [] }));
         case 'leave':
-          keeper.leave(question.number);
+          keeper.leave(request.number);
           return NOTHING;
         case 'track':
         case 'untrack':
         case 'prefixes':
-          interest.change(question);
+          interest.change(request);
           return NOTHING;
         case 'changed':
-          this.tracked.onChanged(question.names);
+          this.tracked.onChanged(request.names);
           return NOTHING;
         default:
-          throw new DcacheError('INVALID_ARGUMENT', `a node does not serve ${question.type} for another node`);
+          throw new DcacheError('INVALID_ARGUMENT', `a node does not serve ${request.type} for another node`);
       }
     };
     const close = (): void => {

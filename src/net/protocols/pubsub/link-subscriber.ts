@@ -6,7 +6,7 @@ import { MAX_CLIENT_HANDSHAKE_BYTES } from '../../link/handshake.js';
 import type { Link, LinkProtocol } from '../../link/link.js';
 import type { Message, Subject, Subscriber } from './channels.js';
 import type { PubSub } from './pubsub.js';
-import { type Answer, type Question, NOTHING } from './questions.js';
+import { type Answer, type PubSubRequest, NOTHING } from './questions.js';
 import { PubSubResponder } from './responder.js';
 import { mayUseChannel } from './rights.js';
 
@@ -44,15 +44,15 @@ export function linkSubscriberOf(pubSub: PubSub, link: Link, authContext: AuthCo
     listening.delete(number);
   };
 
-  const answer = (question: Question, number: number): Answer | Promise<Answer> => {
-    if (question.type === 'listen') return listen(number, question.subject, question.name);
-    if (question.type === 'unlisten') {
-      stop(question.number);
+  const answer = (request: PubSubRequest, number: number): Answer | Promise<Answer> => {
+    if (request.type === 'listen') return listen(number, request.subject, request.name);
+    if (request.type === 'unlisten') {
+      stop(request.number);
       return NOTHING;
     }
-    if (question.type !== 'publish')
+    if (request.type !== 'publish')
       throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster may send that request');
-    const { isSharded, channel, data } = question;
+    const { isSharded, channel, data } = request;
     authContext.may('write');
     requireName(channel);
     return pubSub.publish(isSharded, channel, data).then((receivers) => ({ numbers: [receivers], names: [] }));
@@ -64,7 +64,7 @@ export function linkSubscriberOf(pubSub: PubSub, link: Link, authContext: AuthCo
   };
   pubSub.guests.set(link, describe);
   // An unauthenticated client must not be able to make the node hold memory for it.
-  const isAuthenticated = authContext.isFree() || authContext.user !== undefined;
+  const isAuthenticated = authContext.isUnrestricted() || authContext.user !== undefined;
 
   const end = new PubSubResponder({
     link,

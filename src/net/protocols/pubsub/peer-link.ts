@@ -12,9 +12,9 @@ import { type LinkTimings, Link, type LinkProtocol, type LinkEnd } from '../../l
 import { RpcChannel, type RpcCall } from '../../link/rpc-channel.js';
 import type { Dialer } from '../../security/dialer.js';
 import type { Message } from './channels.js';
-import { type Answer, answersIn, Batch, messagesIn, type Question, PUBSUB_LIMITS } from './questions.js';
+import { type Answer, answersIn, Batch, messagesIn, type PubSubRequest, PUBSUB_LIMITS } from './questions.js';
 
-const TIMINGS: LinkTimings = { keepaliveMs: 1_000, greetingMs: 1_000 };
+const TIMINGS: LinkTimings = { keepaliveMs: 1_000, handshakeMs: 1_000 };
 /** A node that answers pings but leaves a request unanswered for this long is stuck, so its link is dropped. */
 const REPLY_TIMEOUT_MS = 60_000;
 
@@ -65,15 +65,15 @@ export class PeerLink implements LinkProtocol, WaitQueueOwner {
   }
 
   /** Sends a request. Resolves with undefined if the link breaks before the reply arrives. */
-  ask(question: Question): Promise<Answer | undefined> {
+  ask(request: PubSubRequest): Promise<Answer | undefined> {
     if (!this.link.isOpen) return Promise.resolve(undefined);
     return new Promise((resolve) => {
       // A blocked client may wait for a key indefinitely.
-      const deadlineMs = question.type === 'turn' ? Infinity : realScheduler.nowMs() + REPLY_TIMEOUT_MS;
+      const deadlineMs = request.type === 'turn' ? Infinity : realScheduler.nowMs() + REPLY_TIMEOUT_MS;
       const call = { id: 0, sequence: 0, deadlineMs, resolve };
       this.calls.add(call);
       this.lastNumber = call.id;
-      this.batch.addQuestion(call.id, question);
+      this.batch.addRequest(call.id, request);
       this.link.onBatched(this.batch.bytes);
     });
   }

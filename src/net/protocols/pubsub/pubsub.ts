@@ -19,7 +19,7 @@ import { Channels, Message, type Subject, type Subscriber } from './channels.js'
 import { type KeyResponder, KeySignals, type KeySignalsDeps } from './key-signals.js';
 import { Notifications } from './notifications.js';
 import { PeerLink } from './peer-link.js';
-import { type Answer, type Question, NOTHING } from './questions.js';
+import { type Answer, type PubSubRequest, NOTHING } from './questions.js';
 import { PubSubResponder } from './responder.js';
 import { mayUseChannel } from './rights.js';
 
@@ -133,7 +133,7 @@ export class PubSub {
     const keys = this.keys.respondTo(from, link);
     return new PubSubResponder({
       link,
-      answer: (question) => this.answer(question, keys),
+      answer: (request) => this.answer(request, keys),
       onClosed: (fault) => {
         keys.close();
         if (this.heardBy.get(from) === link) this.heardBy.delete(from);
@@ -156,24 +156,24 @@ export class PubSub {
     for (const link of [...this.links.stop(), ...this.heardBy.values()]) link.close();
   }
 
-  private answer(question: Question, keys: KeyResponder): Answer | Promise<Answer> {
-    switch (question.type) {
+  private answer(request: PubSubRequest, keys: KeyResponder): Answer | Promise<Answer> {
+    switch (request.type) {
       case 'publish': {
-        const { isSharded, channel, data } = question;
+        const { isSharded, channel, data } = request;
         return { numbers: [this.here.deliver(new Message(isSharded, channel, data))], names: [] };
       }
       case 'count':
-        return { numbers: question.names.map((name) => this.here.count(question.subject, name)), names: [] };
+        return { numbers: request.names.map((name) => this.here.count(request.subject, name)), names: [] };
       case 'names':
-        return { numbers: [], names: this.here.names(question.subject) };
+        return { numbers: [], names: this.here.names(request.subject) };
       case 'hear':
-        return this.hear(question.address);
+        return this.hear(request.address);
       case 'notify':
-        return this.proposeSetting(question.letters).then(() => NOTHING);
+        return this.proposeSetting(request.letters).then(() => NOTHING);
       case 'notifies':
-        return this.notifications.untilSetting(question.letters).then(() => NOTHING);
+        return this.notifications.untilSetting(request.letters).then(() => NOTHING);
       default:
-        return keys.answer(question);
+        return keys.answer(request);
     }
   }
 
@@ -192,12 +192,12 @@ export class PubSub {
   }
 
   /** Sends the request to all reachable nodes and returns the replies that arrived. */
-  private async askOthers(question: Question): Promise<readonly Answer[]> {
+  private async askOthers(request: PubSubRequest): Promise<readonly Answer[]> {
     const asked = this.others.flatMap((address) => {
       const wasLost = this.links.hasFailed(address);
       const link = this.links.to(address);
       // A node whose link was lost is not awaited.
-      return link === undefined || (wasLost && !link.isReady) ? [] : [link.ask(question)];
+      return link === undefined || (wasLost && !link.isReady) ? [] : [link.ask(request)];
     });
     const answers = await Promise.all(asked);
     return answers.filter((answer) => answer !== undefined);
@@ -225,8 +225,8 @@ export class PubSub {
     const deaf = this.others.filter((address) => !this.heardBy.has(address));
     if (deaf.length === 0) return undefined;
     this.checkLater();
-    const question: Question = { type: 'hear', address: this.deps.ownAddress };
-    return Promise.all(deaf.filter(isMeant).flatMap((address) => this.links.to(address)?.ask(question) ?? []));
+    const request: PubSubRequest = { type: 'hear', address: this.deps.ownAddress };
+    return Promise.all(deaf.filter(isMeant).flatMap((address) => this.links.to(address)?.ask(request) ?? []));
   }
 
   private checkLater(): void {

@@ -10,7 +10,7 @@ import { FrameCollector } from '../../link/frame-collector.js';
 import type { LinkLimits } from '../../link/link.js';
 import { Message, type Subject } from './channels.js';
 
-export type Question =
+export type PubSubRequest =
   /** Delivers a message to all subscribers at the receiving node. The reply is their number. */
   | {
       readonly type: 'publish';
@@ -84,8 +84,8 @@ export const PUBSUB_LIMITS: LinkLimits = {
 
 /** A batch of requests or replies that are sent together, each preceded by a positive number. */
 export class Batch extends FrameCollector {
-  addQuestion(number: number, question: Question): void {
-    writeQuestion(this.writer.varint(number).uint8(TYPES.indexOf(question.type)), question);
+  addRequest(number: number, request: PubSubRequest): void {
+    writeRequest(this.writer.varint(number).uint8(TYPES.indexOf(request.type)), request);
   }
 
   /** Adds a message for the subscription request with that number. */
@@ -106,8 +106,8 @@ export class Batch extends FrameCollector {
  * Decodes requests, whose bytes are views of `payload`.
  * @throws LinkFault
  */
-export function questionsIn(payload: Uint8Array): readonly (readonly [number, Question])[] {
-  return numberedIn(payload, readQuestion);
+export function decodeRequests(payload: Uint8Array): readonly (readonly [number, PubSubRequest])[] {
+  return numberedIn(payload, readRequest);
 }
 
 /** @throws LinkFault */
@@ -141,18 +141,18 @@ function countIn(reader: ByteReader): number {
   return count;
 }
 
-function writeQuestion(writer: ByteWriter, question: Question): ByteWriter {
-  switch (question.type) {
+function writeRequest(writer: ByteWriter, request: PubSubRequest): ByteWriter {
+  switch (request.type) {
     case 'publish':
-      return writer.uint8(Number(question.isSharded)).lengthAndBytes(question.channel).lengthAndBytes(question.data);
+      return writer.uint8(Number(request.isSharded)).lengthAndBytes(request.channel).lengthAndBytes(request.data);
     case 'count':
-      return writeNames(writer.uint8(SUBJECTS.indexOf(question.subject)), question.names);
+      return writeNames(writer.uint8(SUBJECTS.indexOf(request.subject)), request.names);
     case 'names':
-      return writer.uint8(SUBJECTS.indexOf(question.subject));
+      return writer.uint8(SUBJECTS.indexOf(request.subject));
     case 'hear':
-      return writer.lengthAndBytes(Buffer.from(question.address));
+      return writer.lengthAndBytes(Buffer.from(request.address));
     case 'turn': {
-      const { id, sinceMs, isBack, reserves, kind, key } = question.ticket;
+      const { id, sinceMs, isBack, reserves, kind, key } = request.ticket;
       writer
         .varint(id)
         .varint(sinceMs)
@@ -161,21 +161,21 @@ function writeQuestion(writer: ByteWriter, question: Question): ByteWriter {
     }
     case 'notify':
     case 'notifies':
-      return writer.lengthAndBytes(Buffer.from(question.letters));
+      return writer.lengthAndBytes(Buffer.from(request.letters));
     case 'track':
     case 'untrack':
     case 'prefixes':
     case 'changed':
-      return writeNames(writer, question.names);
+      return writeNames(writer, request.names);
     case 'listen':
-      return writer.uint8(SUBJECTS.indexOf(question.subject)).lengthAndBytes(question.name);
+      return writer.uint8(SUBJECTS.indexOf(request.subject)).lengthAndBytes(request.name);
     case 'unlisten':
     case 'leave':
-      return writer.varint(question.number);
+      return writer.varint(request.number);
   }
 }
 
-function readQuestion(reader: ByteReader): Question {
+function readRequest(reader: ByteReader): PubSubRequest {
   const type = TYPES[reader.uint8()];
   switch (type) {
     case 'publish':

@@ -5,24 +5,24 @@ import { asDcacheError } from '../../../base/errors.js';
 import { type Frame, type LinkFault, unexpectedFrame } from '../../link/frame.js';
 import type { Link, LinkProtocol, LinkLimits, LinkEnd } from '../../link/link.js';
 import type { Message } from './channels.js';
-import { type Answer, Batch, type Question, questionsIn, PUBSUB_LIMITS } from './questions.js';
+import { type Answer, Batch, type PubSubRequest, decodeRequests, PUBSUB_LIMITS } from './questions.js';
 
-export interface AnsweringDeps {
+export interface ResponderDeps {
   readonly link: Link;
   readonly maxPayloadBytes?: number | undefined;
   /** Handles a request. It may throw, or reject with, a DcacheError. */
-  answer(question: Question, number: number): Answer | Promise<Answer>;
+  answer(request: PubSubRequest, number: number): Answer | Promise<Answer>;
   /** Called once when the link closes. */
   onClosed(fault: LinkFault | undefined): void;
 }
 
 export class PubSubResponder implements LinkProtocol {
   readonly limits: LinkLimits;
-  private readonly deps: AnsweringDeps;
+  private readonly deps: ResponderDeps;
   private readonly answers = new Batch('answers');
   private readonly messages = new Batch('messages');
 
-  constructor(deps: AnsweringDeps) {
+  constructor(deps: ResponderDeps) {
     this.limits = { ...PUBSUB_LIMITS, maxPayloadBytes: deps.maxPayloadBytes ?? PUBSUB_LIMITS.maxPayloadBytes };
     this.deps = deps;
   }
@@ -30,7 +30,7 @@ export class PubSubResponder implements LinkProtocol {
   onFrames(frames: readonly Frame[]): boolean {
     for (const { type, payload } of frames) {
       if (type !== 'requests') throw unexpectedFrame(type);
-      for (const [number, question] of questionsIn(payload)) this.take(number, question);
+      for (const [number, request] of decodeRequests(payload)) this.take(number, request);
     }
     return true;
   }
@@ -48,11 +48,11 @@ export class PubSubResponder implements LinkProtocol {
     this.deps.link.onBatched(this.messages.bytes);
   }
 
-  private take(number: number, question: Question): void {
+  private take(number: number, request: PubSubRequest): void {
     const refuse = (error: unknown): void =>
       this.add(number, { numbers: [], names: [], failure: asDcacheError(error) });
     try {
-      const answer = this.deps.answer(question, number);
+      const answer = this.deps.answer(request, number);
       if (answer instanceof Promise) answer.then((found) => this.add(number, found), refuse);
       else this.add(number, answer);
     } catch (error) {

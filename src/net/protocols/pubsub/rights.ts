@@ -7,7 +7,7 @@ import type { Subject } from './channels.js';
 const STAR = 0x2a;
 
 export function mayUseChannel(authContext: AuthContext, name: Uint8Array, subject: Subject = 'channel'): boolean {
-  if (authContext.isFree()) return true;
+  if (authContext.isUnrestricted()) return true;
   const { user } = authContext;
   return user !== undefined && hasChannel(user, name, subject === 'pattern');
 }

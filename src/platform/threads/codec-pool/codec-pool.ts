@@ -105,7 +105,7 @@ export class CodecPool implements RebuildPool {
     while (waiting.length > 0 && this.batchesInFlight < options.threads) {
       if (this.batchesInFlight > 0 && waiting.length < MAX_BATCH_JOBS) return;
       const batch = waiting.splice(0, MAX_BATCH_JOBS);
-      if (this.estimate(batch) >= MIN_BATCH_MICROSECONDS) void this.runThere(batch);
+      if (this.estimate(batch) >= MIN_BATCH_MICROSECONDS) void this.runInWorker(batch);
       else for (const task of batch) this.runHere(task);
     }
   }
@@ -121,7 +121,7 @@ export class CodecPool implements RebuildPool {
     }
   }
 
-  private async runThere(batch: readonly Task[]): Promise<void> {
+  private async runInWorker(batch: readonly Task[]): Promise<void> {
     this.batchesInFlight++;
     try {
       this.piscina ??= this.start();

@@ -57,7 +57,7 @@ export function blockingCommand(group: CommandGroup, row: BlockingRow): Command 
         try {
           return isAtomic ? await runHandler(client, command, args, yields ? keys : undefined) : undefined;
         } catch (error) {
-          if (!(error instanceof TooLargeForOneStep) || client.node.service.areTogether(keys)) throw error;
+          if (!(error instanceof TooLargeForOneStep) || client.node.service.areColocated(keys)) throw error;
           countFallback(client, 'keys');
           return undefined;
         }
@@ -130,7 +130,7 @@ async function waitInLine(
     kind,
     sinceMs,
     reserves,
-    take: (key, isPresent) => (isPresent && reserves ? takeAtOnce : takeIfThere)(client, Buffer.from(key), waiting),
+    take: (key, isPresent) => (isPresent && reserves ? takeAtOnce : takeIfAvailable)(client, Buffer.from(key), waiting),
   });
   const timer = waitMs > MAX_MS ? undefined : setTimeout(() => wait.stop(TIMED_OUT), waitMs);
   const forgetUsers = service.access.listen(() => {
@@ -153,14 +153,14 @@ async function waitInLine(
 /** Pops from a key that has just been written, possibly with another type. */
 async function takeAtOnce(client: RedisClient, key: Buffer, waiting: Waiting): Promise<Finding<Reply>> {
   const found = await findingOf(waiting.take(key), waiting);
-  return typeof found === 'object' && isWrongType(found.result) ? takeIfThere(client, key, waiting) : found;
+  return typeof found === 'object' && isWrongType(found.result) ? takeIfAvailable(client, key, waiting) : found;
 }
 
 /**
  * Inspects the key before popping. The inspection changes nothing, so nothing can have been popped if the key's primary
  * dies during it. A key of another type counts as empty.
  */
-async function takeIfThere(client: RedisClient, key: Buffer, waiting: Waiting): Promise<Finding<Reply>> {
+async function takeIfAvailable(client: RedisClient, key: Buffer, waiting: Waiting): Promise<Finding<Reply>> {
   const { group, needsKeys, take } = waiting;
   try {
     if (!(await hasType(client, key, group)) && needsKeys !== true) return 'nothing';

@@ -4,7 +4,7 @@ import { literalPrefix, matchesGlob } from '../../../base/glob.js';
 import { LIMITS } from '../../../base/limits.js';
 import { partitionNumber, slotOf } from '../../../core/cluster/slots.js';
 import { COLLECTIONS } from '../../../core/store/collection.js';
-import { ALL_DATABASES, FIRST_TOGETHER, markOf } from '../../../core/store/databases.js';
+import { ALL_DATABASES, FIRST_SINGLE_SLOT, markOf } from '../../../core/store/databases.js';
 import { ALWAYS, FOREVER, type Lifetime, type LifetimeCondition } from '../../../core/store/requests.js';
 import {
   ALL_KEYS,
@@ -144,9 +144,9 @@ function randomKey(client: RedisClient): Promise<Reply> {
   const { service } = node;
   const partitions = Math.max(1, service.topology.current.primaries.length);
   // In a database with one partition, a random partition number would always lead to its first key.
-  const isTogether = database >= FIRST_TOGETHER;
-  const first = isTogether ? partitionNumber(slotOf(markOf(database)), partitions) : 0;
-  const index = (first + Math.random() * (isTogether ? 1 : partitions)) * 2 ** 32;
+  const isSingleSlot = database >= FIRST_SINGLE_SLOT;
+  const first = isSingleSlot ? partitionNumber(slotOf(markOf(database)), partitions) : 0;
+  const index = (first + Math.random() * (isSingleSlot ? 1 : partitions)) * 2 ** 32;
   return client.requests.alone(async () => {
     for (const start of [1 + Math.floor(index), 0]) {
       let from = start;

@@ -51,11 +51,11 @@ const PUSHED: RepeatedElements = { start: () => 1, width: 1, copies: 2, reply: '
 
 /** Pushes and pops of one element, which are what queues send, do without a generator. */
 const pushing =
-  (end: End, onlyIfThere = false): Handler =>
+  (end: End, onlyIfExists = false): Handler =>
   (context, args) => {
     const key = arg(args, 0);
     const list = List.open(context.keyspace, key);
-    if (onlyIfThere && list.length === 0) return 0;
+    if (onlyIfExists && list.length === 0) return 0;
     if (args.length > 2) return pushMany(context, key, list, end, args.slice(1));
     list.push(end, arg(args, 1));
     return savePush(context, key, list, end);

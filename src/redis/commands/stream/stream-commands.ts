@@ -26,7 +26,7 @@ const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'fast'];
 /** The default number of entries trimmed at a time with `~`, as in Redis. */
 const USUAL_LIMIT = 10_000;
 /** The minimum number trimmed at a time with `~`, so that the first page is not rewritten for every new entry. */
-const TRIMMED_TOGETHER = 100;
+const TRIM_BATCH = 100;
 
 export const entryReply = ({ id, content }: Entry): Reply => [idText(id), content];
 
@@ -42,7 +42,7 @@ interface Trim {
 
 interface AddOptions {
   readonly trim: Trim | undefined;
-  readonly onlyIfThere: boolean;
+  readonly onlyIfExists: boolean;
   /** The argument index of the entry ID, or past the last argument if there is none. */
   readonly end: number;
 }
@@ -51,7 +51,7 @@ interface AddOptions {
 function optionsIn(args: readonly Buffer[], isAdding: boolean): AddOptions {
   let trim: Trim | undefined;
   let limit: number | undefined;
-  let [isAbout, onlyIfThere] = [false, false];
+  let [isAbout, onlyIfExists] = [false, false];
   let i = 1;
   for (; i < args.length; i++) {
     const option = word(args, i);
@@ -72,7 +72,7 @@ function optionsIn(args: readonly Buffer[], isAdding: boolean): AddOptions {
     } else if (i + 1 < args.length && option === 'limit') {
       limit = integer(arg(args, ++i));
       if (limit < 0) throw new CommandError('ERR The LIMIT argument must be >= 0.');
-    } else if (isAdding && option === 'nomkstream') onlyIfThere = true;
+    } else if (isAdding && option === 'nomkstream') onlyIfExists = true;
     else if (isAdding) {
       if (!/^\*$|^\d+(?:-(?:\d+|\*))?$/.test(option)) throw invalidId();
       break;
@@ -89,7 +89,7 @@ function optionsIn(args: readonly Buffer[], isAdding: boolean): AddOptions {
       isAbout,
       limit: (limit ?? (isAbout ? USUAL_LIMIT : 0)) || Infinity,
     },
-    onlyIfThere,
+    onlyIfExists,
     end: i,
   };
 }
@@ -97,7 +97,7 @@ function optionsIn(args: readonly Buffer[], isAdding: boolean): AddOptions {
 function* trimBy(stream: Stream, { max, from, limit, isAbout }: Trim): Paced<number> {
   const excess = from === undefined ? stream.length - (max ?? 0) : stream.rankOf(from);
   const wanted = Math.min(excess, limit);
-  const count = isAbout === true && wanted < stream.length ? wanted - (wanted % TRIMMED_TOGETHER) : wanted;
+  const count = isAbout === true && wanted < stream.length ? wanted - (wanted % TRIM_BATCH) : wanted;
   if (count <= 0) return 0;
   yield* announce(count);
   return yield* stream.removeFirst(count);
@@ -128,7 +128,7 @@ function nextId(requested: RequestedId, { lastId }: Stream, nowMs: number): bigi
 }
 
 function* add(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
-  const { trim, onlyIfThere, end } = optionsIn(args, true);
+  const { trim, onlyIfExists, end } = optionsIn(args, true);
   const content = args.slice(end + 1);
   if (content.length < 2 || content.length % 2 !== 0) {
     throw new CommandError("ERR wrong number of arguments for 'xadd' command");
@@ -139,7 +139,7 @@ function* add(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
     throw new CommandError('ERR The ID specified in XADD must be greater than 0-0');
   }
   const stream = Stream.open(context.keyspace, arg(args, 0), context);
-  if (onlyIfThere && !stream.isThere) return null;
+  if (onlyIfExists && !stream.exists) return null;
   const id = nextId(requested, stream, context.nowMs);
   if (id <= stream.lastId) {
     throw new CommandError('ERR The ID specified in XADD is equal or smaller than the target stream top item');
@@ -156,7 +156,7 @@ function* trim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const options = optionsIn(args, false).trim;
   if (options === undefined) throw syntaxError('XTRIM must be called with an explicit trimming strategy');
   const stream = Stream.open(context.keyspace, arg(args, 0), context);
-  if (!stream.isThere) return 0;
+  if (!stream.exists) return 0;
   const removed = yield* trimBy(stream, options);
   if (removed === 0) return 0;
   stream.save();
@@ -167,7 +167,7 @@ function* trim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
 function* remove(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const ids = args.slice(1).map((id) => readId(id));
   const stream = Stream.open(context.keyspace, arg(args, 0), context);
-  if (!stream.isThere) return 0;
+  if (!stream.exists) return 0;
   let removed = 0;
   yield* forEachPaced(ids, (id) => stream.remove(id) && removed++);
   stream.save();
@@ -182,7 +182,7 @@ const ranging = (isReversed: boolean) =>
     if (args.length !== 3 && (args.length !== 5 || word(args, 3) !== 'count')) throw syntaxError();
     const count = args.length === 3 ? Infinity : integer(arg(args, 4));
     const stream = Stream.open(context.keyspace, arg(args, 0));
-    if (!stream.isThere) return [];
+    if (!stream.exists) return [];
     if (count <= 0) return { type: 'no-array' };
     return yield* mapPaced(yield* stream.range(from, to, count, isReversed), entryReply);
   };
@@ -203,7 +203,7 @@ function* setLastId(context: CommandContext, args: readonly Buffer[]): Paced<Rep
     } else throw syntaxError();
   }
   const stream = Stream.open(context.keyspace, arg(args, 0), context);
-  if (!stream.isThere) throw new CommandError('ERR no such key');
+  if (!stream.exists) throw new CommandError('ERR no such key');
   if (lastId < stream.deletedId) {
     throw new CommandError('ERR The ID specified in XSETID is smaller than current max_deleted_entry_id');
   }
@@ -283,7 +283,7 @@ const ROWS: readonly CommandRow[] = [
 ];
 
 /** The number of entries trimmed per step. With `~` only whole batches are removed. */
-const TRIMMED_PER_STEP = Math.ceil(ITEMS_PER_STEP / TRIMMED_TOGETHER) * TRIMMED_TOGETHER;
+const TRIMMED_PER_STEP = Math.ceil(ITEMS_PER_STEP / TRIM_BATCH) * TRIM_BATCH;
 
 export const STREAM_COMMANDS: readonly Command[] = [
   ...ROWS.map((row) => toCommand('stream', row)),

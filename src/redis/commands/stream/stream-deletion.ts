@@ -42,7 +42,7 @@ function* deleteEntries(context: CommandContext, args: readonly Buffer[], acknow
   const { policy, ids } = yield* optionsIn(args, acknowledging === undefined ? 1 : 2);
   const stream = Stream.open(context.keyspace, arg(args, 0), context);
   const own = acknowledging && stream.group(acknowledging);
-  if (!stream.isThere || (acknowledging !== undefined && own === undefined)) return ids.map(() => NOT_FOUND);
+  if (!stream.exists || (acknowledging !== undefined && own === undefined)) return ids.map(() => NOT_FOUND);
   const others = policy === 'keepref' ? [] : stream.groupNames.filter((name) => acknowledging?.equals(name) !== true);
   const groups = [own, ...others.map((name) => stream.group(name))].filter((group) => group !== undefined);
   const { length } = stream;

@@ -237,7 +237,7 @@ function* manage(context: CommandContext, args: readonly Buffer[]): Paced<Reply>
   }
   const [key, name] = [arg(args, 1), arg(args, 2)];
   const stream = Stream.open(context.keyspace, key, context);
-  if (!stream.isThere && !makesStream) throw new CommandError(NO_STREAM);
+  if (!stream.exists && !makesStream) throw new CommandError(NO_STREAM);
   const found = stream.group(name);
   if (subcommand === 'create') {
     const lastId = idOrLast(arg(args, 3), stream);

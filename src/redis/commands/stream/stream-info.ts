@@ -118,7 +118,7 @@ function* inspect(context: CommandContext, args: readonly Buffer[]): Paced<Reply
     throw new CommandError(`ERR wrong number of arguments for 'xinfo|${subcommand}' command`);
   }
   const stream = Stream.open(context.keyspace, arg(args, 1));
-  if (!stream.isThere) throw new CommandError('ERR no such key');
+  if (!stream.exists) throw new CommandError('ERR no such key');
   if (subcommand === 'groups') {
     const groups: Reply[] = [];
     for (const [name, group] of groupsOf(stream)) groups.push(describeGroup(stream, name, group));

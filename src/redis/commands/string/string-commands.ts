@@ -208,7 +208,7 @@ function* setAllWhereMissing({ keyspace, notify }: CommandContext, args: readonl
 async function setAllIfAbsent(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   const requests = setsOf('msetnx', args);
   const keys = requests.map(({ key }) => key);
-  if (!client.node.service.areTogether(keys)) throw crossSlot(client.node.owners);
+  if (!client.node.service.areColocated(keys)) throw crossSlot(client.node.owners);
   const unchanged = keys.map((key) => ({ key, version: 0, expiresAtMs: null }));
   const transaction = { type: 'transaction', key: arg(args, 0), unchanged, requests } as const;
   // Later commands of the connection may read any of the keys.

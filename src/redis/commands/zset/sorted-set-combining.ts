@@ -90,14 +90,14 @@ function* membersOf(keyspace: Keyspace, key: Buffer, count: number): Paced<Score
   return yield* mapPaced(members, (member) => ({ member, score: 1 }));
 }
 
-interface Question {
+interface Combination {
   readonly keys: readonly Buffer[];
   readonly weights: readonly number[];
   readonly aggregate: Aggregate;
   readonly withScores: boolean;
 }
 
-type Sources = Omit<Question, 'withScores'>;
+type Sources = Omit<Combination, 'withScores'>;
 
 /** Describes a command, including which options may follow its keys. */
 interface Form {
@@ -107,7 +107,7 @@ interface Form {
 }
 
 /** @param args The arguments from `numkeys` on. */
-function questionIn(args: readonly Buffer[], { name, hasWeights }: Form, stores: boolean): Question {
+function parseCombination(args: readonly Buffer[], { name, hasWeights }: Form, stores: boolean): Combination {
   const count = integer(arg(args, 0));
   if (count < 1) throw new CommandError(`ERR at least 1 input key is needed for '${name}' command`);
   if (count > args.length - 1) throw syntaxError();
@@ -247,14 +247,14 @@ function* combined(context: CommandContext, combine: Combine, sources: Sources):
 
 const returning = (form: Form) =>
   function* (context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
-    const question = questionIn(args, form, false);
-    return yield* membersReply(yield* combined(context, form.combine, question), question.withScores);
+    const combination = parseCombination(args, form, false);
+    return yield* membersReply(yield* combined(context, form.combine, combination), combination.withScores);
   };
 
 const storing = (form: Form) =>
   function* (context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
-    const question = questionIn(args.slice(1), form, true);
-    return yield* store(context, form.name, arg(args, 0), yield* combined(context, form.combine, question));
+    const combination = parseCombination(args.slice(1), form, true);
+    return yield* store(context, form.name, arg(args, 0), yield* combined(context, form.combine, combination));
   };
 
 function* intersectionCount(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {

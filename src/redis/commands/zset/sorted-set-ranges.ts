@@ -141,8 +141,8 @@ export function rangeQuery(args: readonly Buffer[], form: RangeForm): RangeQuery
   }
   const first = arg(args, start);
   const last = arg(args, start + 1);
-  const isTurned = isReversed === true && kind !== 'rank';
-  const range = isTurned ? rangeOf(kind, last, first) : rangeOf(kind, first, last, isReversed);
+  const isDescending = isReversed === true && kind !== 'rank';
+  const range = isDescending ? rangeOf(kind, last, first) : rangeOf(kind, first, last, isReversed);
   return { withScores, range, offset, limit, isReversed: isReversed === true };
 }
 

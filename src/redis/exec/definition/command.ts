@@ -235,8 +235,8 @@ export const keysBehind =
   (index: number) =>
   (args: readonly Buffer[]): Command['keys'] => {
     const count = Number(args[index]?.toString('latin1'));
-    const areThere = Number.isSafeInteger(count) && count > 0 && count + index < args.length;
-    return areThere ? [index + 2, index + 1 + count, 1] : NO_KEYS;
+    const arePresent = Number.isSafeInteger(count) && count > 0 && count + index < args.length;
+    return arePresent ? [index + 2, index + 1 + count, 1] : NO_KEYS;
   };
 
 /**

@@ -129,7 +129,7 @@ async function send(client: RedisClient, ask: Ask, unit: Unit): Promise<Outcome>
   const mayRetry =
     !isStaged ||
     (Math.max(sent.length, keys.length) <= LIMITS.maxTransactionRequests && unit.bytes <= LIMITS.maxTransactionBytes);
-  const retries = (): Retries => retriesFor(client, sent, watched.length > 0, service.areTogether(keys));
+  const retries = (): Retries => retriesFor(client, sent, watched.length > 0, service.areColocated(keys));
   const list = {
     watched,
     commands: prefix.length === 0 ? commands : [...prefix, ...commands],
@@ -173,7 +173,11 @@ function wordsOf({ queued: { command, args }, listed }: Step): readonly Uint8Arr
 async function tryDirect({ node }: RedisClient, ask: Ask, { sent, watched, keys }: Unit): Promise<Outcome | undefined> {
   const { stagedBatches, largeElements } = node.service.features;
   const calls = sent.map((step) => step.queued);
-  if (!calls.every(isDirectCall) || watched.some(({ stamp }) => stamp !== undefined) || !node.service.areTogether(keys))
+  if (
+    !calls.every(isDirectCall) ||
+    watched.some(({ stamp }) => stamp !== undefined) ||
+    !node.service.areColocated(keys)
+  )
     return undefined;
   // Only a program checks the size of a large element, and can return one.
   const mayBeLarge = stagedBatches || (largeElements && calls.some(({ command }) => isOnFields(command)));

@@ -87,10 +87,12 @@ export function runBatched(client: RedisClient, call: BatchedCall): Promise<Repl
   }
   return new Promise((resolve, reject) => {
     const waiting: Waiting = { call, resolve, reject };
-    const isSpanning = keys.length > 1 && !node.service.areTogether(keys);
+    const isSpanning = keys.length > 1 && !node.service.areColocated(keys);
     const add = (last: Batch): boolean =>
       last instanceof CallBatch &&
-      ((isSpanning && last.isSpanning) || bytesEqual(last.key, first) || node.service.areTogether([last.key, first])) &&
+      ((isSpanning && last.isSpanning) ||
+        bytesEqual(last.key, first) ||
+        node.service.areColocated([last.key, first])) &&
       last.add(waiting);
     if (requests.tryJoin(key, kind, add)) return;
     const batch = new CallBatch(first, isSpanning, requests);
@@ -157,7 +159,7 @@ class CallBatch implements Batch {
     if (
       this.bytes <= LIMITS.maxTransactionBytes &&
       (all.length > 1 || all.some(needsBatch)) &&
-      (await this.tryTogether(ask))
+      (await this.tryAsBatch(ask))
     )
       return;
     for (const { call, resolve, reject } of all) await call.byItself(ask).then(resolve, reject);
@@ -168,7 +170,7 @@ class CallBatch implements Batch {
   }
 
   /** Returns false, without any effect, if the calls must be sent one by one. */
-  private async tryTogether(ask: Ask): Promise<boolean> {
+  private async tryAsBatch(ask: Ask): Promise<boolean> {
     const { all, direct } = this;
     let replies: readonly Reply[] | string | undefined;
     try {

@@ -13,7 +13,7 @@ export interface ClusterEvent {
 
 const MAX_EVENTS = 100;
 /** Shard positions move one at a time, so moves between the same nodes within this interval form one event. */
-const TOGETHER_MS = 60_000;
+const MERGE_WINDOW_MS = 60_000;
 
 /** The latest move of shard positions between two nodes. */
 interface Move {
@@ -81,7 +81,7 @@ export class ClusterEvents {
   }
 
   private addMove(advice: string, atMs: number): void {
-    const last = this.moves.find((move) => move.advice === advice && atMs - move.atMs < TOGETHER_MS);
+    const last = this.moves.find((move) => move.advice === advice && atMs - move.atMs < MERGE_WINDOW_MS);
     const others = this.moves.filter((move) => move !== last);
     this.moves = [...others, { advice, atMs, places: 1 + (last?.places ?? 0) }].slice(-MAX_EVENTS);
   }
@@ -94,11 +94,11 @@ export class ClusterEvents {
 
 function changesOf(before: ClusterView, now: ClusterView): readonly string[] {
   const [known, names] = [before, now].map(({ members }) => members.map(({ nodeId }): string => nodeId));
-  const wasThere = (nodeId: string): boolean => known?.includes(nodeId) === true;
-  const isThere = (nodeId: string): boolean => names?.includes(nodeId) === true;
+  const wasMember = (nodeId: string): boolean => known?.includes(nodeId) === true;
+  const isMember = (nodeId: string): boolean => names?.includes(nodeId) === true;
   return [
-    ...(names ?? []).filter((nodeId) => !wasThere(nodeId)).map((nodeId) => `${nodeId} has joined`),
-    ...(known ?? []).filter((nodeId) => !isThere(nodeId)).map((nodeId) => `${nodeId} was removed`),
+    ...(names ?? []).filter((nodeId) => !wasMember(nodeId)).map((nodeId) => `${nodeId} has joined`),
+    ...(known ?? []).filter((nodeId) => !isMember(nodeId)).map((nodeId) => `${nodeId} was removed`),
   ];
 }
 
@@ -106,7 +106,7 @@ function changesOf(before: ClusterView, now: ClusterView): readonly string[] {
 const SAME_MS = 15_000;
 
 /** Merges the events of several nodes, keeping the first observation of each. Returns them newest first. */
-export function eventsTogether(all: readonly (readonly ClusterEvent[])[]): readonly ClusterEvent[] {
+export function mergeEvents(all: readonly (readonly ClusterEvent[])[]): readonly ClusterEvent[] {
   const kept: ClusterEvent[] = [];
   for (const event of all.flat().sort((a, b) => a.atMs - b.atMs)) {
     const isKnown = kept.some(({ atMs, text }) => text === event.text && event.atMs - atMs < SAME_MS);

@@ -150,7 +150,7 @@ function workInProgress(node: RecoveringNode, report: ClusterReport): readonly s
   const { nodeId, stage } = node;
   const { nodes } = report;
   const acting = actingFor(report, nodeId);
-  const inItsPlace = acting === '' ? [] : [`${acting} in place of ${nodeId}, so no request fails`];
+  const asActingPrimary = acting === '' ? [] : [`${acting} in place of ${nodeId}, so no request fails`];
   switch (stage) {
     case 'refilling':
       return [`${feedersOf(nodes, nodeId)} ${nodeId} its missing data: ${describeProgress(progressEvent(node))}`];
@@ -163,13 +163,13 @@ function workInProgress(node: RecoveringNode, report: ClusterReport): readonly s
       const { nodes: heirs } = successorsOf(report, nodeId);
       const get = heirs.length === 1 ? 'gets' : 'get';
       const taken = `${heirs.join(', ')} ${get} the shard positions of ${nodeId}, and then their data`;
-      return heirs.length === 0 ? inItsPlace : [...inItsPlace, taken];
+      return heirs.length === 0 ? asActingPrimary : [...asActingPrimary, taken];
     }
     case 'down':
     case 'waiting':
     case 'starting':
     case 'short-of-nodes':
-      return inItsPlace;
+      return asActingPrimary;
     case 'back':
       return [];
     default:
@@ -203,7 +203,7 @@ function whatToDo(
   if (stage === 'removed' && isAwaited(nodeId, report)) return [letInAgain(nodeId, report)];
   if (stage === 'removed') {
     const heirs = successorsOf(report, nodeId);
-    if (heirs.nodes.length > 0 && heirs.withoutRoom === 0) return [];
+    if (heirs.nodes.length > 0 && heirs.withoutCapacity === 0) return [];
     return [
       `start a node with another id: it takes over the shards of ${nodeId} (dcache cluster add NAME, which ` +
         'prints its start command)',

@@ -24,7 +24,7 @@ export function partOf({ map, nodes }: ClusterReport, nodeId: string): NodePart 
 }
 
 /** Returns the number of shard positions that these nodes hold. */
-export function placesLeft(report: ClusterReport, ...nodeIds: readonly string[]): number {
+export function positionsLeft(report: ClusterReport, ...nodeIds: readonly string[]): number {
   return positionsOfGroups(report).flatMap(({ holders }) => holders.filter((holder) => nodeIds.includes(holder)))
     .length;
 }
@@ -33,8 +33,8 @@ export function placesLeft(report: ClusterReport, ...nodeIds: readonly string[])
 export function takersOf(before: ClusterReport, after: ClusterReport, nodeId: string): readonly string[] {
   const now = positionsOfGroups(after);
   return positionsOfGroups(before).flatMap(({ id, holders }) => {
-    const taker = now[id]?.holders[holders.indexOf(nodeId)];
-    return taker === undefined || taker === nodeId ? [] : taker;
+    const recipient = now[id]?.holders[holders.indexOf(nodeId)];
+    return recipient === undefined || recipient === nodeId ? [] : recipient;
   });
 }
 
@@ -45,7 +45,7 @@ export interface Successors {
    * The number of shard positions that would wait, because there are nodes outside their groups but none has enough
    * free memory.
    */
-  readonly withoutRoom: number;
+  readonly withoutCapacity: number;
 }
 
 /**
@@ -60,13 +60,13 @@ export function successorsOf(report: ClusterReport, ...nodeIds: readonly string[
   const allotted = assignPositions(
     groups,
     (_, holder) => nodeIds.includes(holder),
-    takersAmong(others, report),
+    recipientsAmong(others, report),
     zoneOf,
   );
   const hasOutsideNode = ({ group }: { readonly group: number }): boolean =>
     others.some((other) => groups[group]?.holders.includes(other.nodeId) === false);
   const waiting = countsPositions(report) ? allotted.filter(({ by }) => by === undefined).filter(hasOutsideNode) : [];
-  return { nodes: [...new Set(allotted.flatMap(({ by }) => by ?? []))], withoutRoom: waiting.length };
+  return { nodes: [...new Set(allotted.flatMap(({ by }) => by ?? []))], withoutCapacity: waiting.length };
 }
 
 function positionsOfGroups({ map }: ClusterReport): readonly GroupPositions<string>[] {
@@ -81,7 +81,7 @@ function countsPositions({ clusterVersion }: ClusterReport): boolean {
  * Returns the candidate nodes with the number of shard positions that each can hold. Before the cluster version that
  * counts positions, one node that has none takes them all.
  */
-function takersAmong(nodes: readonly NodeReport[], report: ClusterReport): ReadonlyMap<string, number> {
+function recipientsAmong(nodes: readonly NodeReport[], report: ClusterReport): ReadonlyMap<string, number> {
   if (countsPositions(report)) return new Map(nodes.map(({ nodeId, ecc }) => [nodeId, shardCapacity(ecc)]));
   const held = shardPositionsHeld(positionsOfGroups(report));
   const [spare] = nodes

@@ -7,7 +7,7 @@ import { presentLine } from '../../../base/bytes.js';
 import { legible } from '../../../base/legible.js';
 import type { MapReport } from '../../../core/cluster/map/map-report.js';
 import { recoveryState } from '../../../core/recovery/recovery-state.js';
-import { type ClusterEvent, eventsTogether } from '../activity/cluster-events.js';
+import { type ClusterEvent, mergeEvents } from '../activity/cluster-events.js';
 import { type Connected, type ConnectedClients, countClients } from '../activity/connected-clients.js';
 import {
   hottestOf,
@@ -196,7 +196,7 @@ export function overviewOf(
         return { nodeId, atMs: answeredAtMs, ms, type, code, client, key: key.length === 0 ? '' : shownKey(key) };
       }),
     clients: clientsOf(activity).slice(0, MAX_ROWS),
-    events: eventsTogether(activity.map(({ events }) => events)).slice(0, MAX_ROWS),
+    events: mergeEvents(activity.map(({ events }) => events)).slice(0, MAX_ROWS),
   };
 }
 

@@ -114,12 +114,12 @@ export function undoneSentence({ map }: ClusterReport): string | undefined {
 export function waitingSlots(report: ClusterReport): readonly string[] {
   const down = report.nodes.filter(({ up }) => !up).map(({ nodeId }) => nodeId);
   return [...down, ...removedHolders(report)].flatMap((nodeId) => {
-    const { withoutRoom } = successorsOf(report, nodeId);
-    if (withoutRoom === 0) return [];
+    const { withoutCapacity } = successorsOf(report, nodeId);
+    if (withoutCapacity === 0) return [];
     const [positions, wait, them] =
-      withoutRoom === 1
+      withoutCapacity === 1
         ? ['a shard position', 'is unassigned', 'it']
-        : [`${withoutRoom} shard positions`, 'are unassigned', 'them'];
+        : [`${withoutCapacity} shard positions`, 'are unassigned', 'them'];
     const when = down.includes(nodeId) ? `if ${nodeId} stays down, ` : '';
     return [
       `${when}${positions} of ${nodeId} ${wait}: no other node has free memory for ${them} under its --max-memory`,

@@ -46,9 +46,9 @@ test("the first reply is sent immediately, and of later ones only the newest, wi
 
 test.each<[string, Partial<HeartbeatReply>]>([
   ['a newer map', { mapIndex: 13 }],
-  ['a group to let go of', { letGo: [{ group: 1, epoch: 4 }] }],
+  ['a group to release', { letGo: [{ group: 1, epoch: 4 }] }],
   ['a group that the lease is not for', { exceptGroups: [2] }],
-  ['another life of the node', { incarnation: 8 as Incarnation }],
+  ['another incarnation of the node', { incarnation: 8 as Incarnation }],
   ['no lease', { leaseMs: 0 }],
 ])('a reply with %s is sent immediately, and replaces a deferred one', (_, keyEvents) => {
   nowMs = 100;

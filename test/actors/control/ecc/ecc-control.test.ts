@@ -50,7 +50,7 @@ test('a silent node loses its lease before the others remove it', async () => {
   if (lost === undefined || other === undefined) throw new Error('three nodes have two followers');
   const lastLeaseEndMs = (): number => lost.grant.leaseEndMs;
   silence(lost);
-  await cluster.until('it is taken out', () => !isInSync(other, lost));
+  await cluster.until('it is removed', () => !isInSync(other, lost));
   expect(lost.holdsLease).toBe(false);
   expect(cluster.scheduler.nowMs()).toBeGreaterThan(
     lastLeaseEndMs() + withDrift(DEFAULT_ECC_TIMINGS, leaseMs) - leaseMs,
@@ -85,7 +85,7 @@ test('a node that comes back joins as a learner, and is promoted when the primar
   const lost = cluster.followers[0] as EccNode;
   silence(lost);
   const leader = cluster.leader;
-  await cluster.until('it is taken out', () => leader.map.groups.every(({ inSync }) => inSync.length === 2));
+  await cluster.until('it is removed', () => leader.map.groups.every(({ inSync }) => inSync.length === 2));
   cluster.silent.clear();
   const returned = await cluster.restart(lost);
   await cluster.until('it joins', () => leader.map.groups.every(({ joining }) => joining.length === 1));
@@ -141,7 +141,7 @@ test('a node whose main thread hangs is removed although its control thread runs
   await cluster.scheduler.advance(quietAfterElectionMs(DEFAULT_ECC_TIMINGS));
   const [hung, other] = cluster.followers as [EccNode, EccNode];
   hung.mainHangs = true;
-  await cluster.until('it is taken out', () => !isInSync(other, hung));
+  await cluster.until('it is removed', () => !isInSync(other, hung));
   expect(hung.holdsLease).toBe(false);
 });
 
@@ -261,7 +261,7 @@ describe('a node that is removed from the cluster', () => {
     const removal = removing(node);
     await cluster.until('it has left a group', () => cluster.leader.map.groups.some((group) => !isMember(group, node)));
     cluster.leader.control.handOverLeadership();
-    await cluster.until('that is told', () => removal.outcome !== '');
+    await cluster.until('that is reported', () => removal.outcome !== '');
     expect(removal.outcome).toBe('NO_LEADER');
     await cluster.until('it learns', () => cluster.leader.map.groups.some(({ joining }) => joining.length > 0));
     expect(knows(cluster.leader, node)).toBe(true);

@@ -21,7 +21,7 @@ beforeEach(() => {
   identity = new ClusterIdentity(log, self, () => 1);
 });
 
-const takeFoundersPlace = (): void => identity.takePlace({ type: 'found', raftId: 2 as RaftId, founders: [1, 2, 3] });
+const enrollAsFounder = (): void => identity.enroll({ type: 'found', raftId: 2 as RaftId, founders: [1, 2, 3] });
 
 test('an empty directory has no enrollment', () => {
   expect([identity.raftId, identity.clusterId]).toEqual([0, undefined]);
@@ -29,18 +29,18 @@ test('an empty directory has no enrollment', () => {
 });
 
 test('a founder keeps its raft id and the first voters, and belongs to no cluster yet', () => {
-  takeFoundersPlace();
+  enrollAsFounder();
   expect(identity.nodeIdentity()).toMatchObject({ raftId: 2, clusterId: '' });
   expect(log.initialState().confState.voters).toEqual([1, 2, 3]);
 });
 
 test('a node that joins belongs to its cluster from the start', () => {
-  identity.takePlace({ type: 'joined', raftId: 4 as RaftId, founders: [1, 2, 3], clusterId: CLUSTER });
+  identity.enroll({ type: 'joined', raftId: 4 as RaftId, founders: [1, 2, 3], clusterId: CLUSTER });
   expect(identity.nodeIdentity()).toMatchObject({ raftId: 4, clusterId: CLUSTER });
 });
 
 test('the founding entry alone binds no node, because it may be overwritten', () => {
-  takeFoundersPlace();
+  enrollAsFounder();
   identity.beforeAppend({ entries: [opening(1), founding(2)], snapshot: undefined });
   expect(identity.clusterId).toBeUndefined();
   identity.beforeAppend({ entries: [opening(2), founding(3, OTHER_CLUSTER)], snapshot: undefined });
@@ -49,7 +49,7 @@ test('the founding entry alone binds no node, because it may be overwritten', ()
 });
 
 test('the first entry after it binds permanently, before it is durable', () => {
-  takeFoundersPlace();
+  enrollAsFounder();
   identity.beforeAppend({ entries: [opening(1), founding(2), opening(3)], snapshot: undefined });
   expect(identity.clusterId).toBeUndefined();
   identity.beforeAppend({ entries: [command(4)], snapshot: undefined });
@@ -57,20 +57,20 @@ test('the first entry after it binds permanently, before it is durable', () => {
 });
 
 test('of two foundings in one log the first counts', () => {
-  takeFoundersPlace();
+  enrollAsFounder();
   identity.beforeAppend({ entries: [founding(1), founding(2, OTHER_CLUSTER), command(3)], snapshot: undefined });
   expect(identity.clusterId).toBe(CLUSTER);
 });
 
 test('a committed founding binds', () => {
-  takeFoundersPlace();
+  enrollAsFounder();
   identity.beforeAppend({ entries: [founding(1)], snapshot: undefined });
   identity.belongTo(CLUSTER);
   expect(identity.clusterId).toBe(CLUSTER);
 });
 
 test('the log of an earlier incarnation is remembered', () => {
-  takeFoundersPlace();
+  enrollAsFounder();
   log.append({ entries: [founding(1)], hardState: { term: 1, vote: 0, commit: 0 }, snapshot: undefined });
   const again = new ClusterIdentity(log, self, () => 1);
   expect(again.clusterId).toBeUndefined();

@@ -49,7 +49,7 @@ beforeEach(() => {
   progress = [];
   const self = nodeIdentity('n1');
   const unused = (): never => {
-    throw new Error('a node without a place has nobody to send to');
+    throw new Error('a node that is not enrolled has no peers');
   };
   founding = new Founding({
     nodeIdentity: () => self,

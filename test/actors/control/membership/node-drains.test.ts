@@ -21,7 +21,7 @@ const { nodeId } = incarnationOf(2);
 
 let scheduler: VirtualScheduler;
 let monitor: NodeObserver;
-let deps: Omit<NodeObserverDeps, 'leadsSinceMs' | 'patience' | 'term'>;
+let deps: Omit<NodeObserverDeps, 'leadsSinceMs' | 'timeoutFactor' | 'term'>;
 let drains: NodeDrains;
 let map: ClusterMap;
 /** Settles each removal that has been started. */
@@ -42,9 +42,9 @@ beforeEach(() => {
   removals = [];
 });
 
-function open(deps: Omit<NodeObserverDeps, 'leadsSinceMs' | 'patience' | 'term'>): void {
+function open(deps: Omit<NodeObserverDeps, 'leadsSinceMs' | 'timeoutFactor' | 'term'>): void {
   map = MAP;
-  monitor = new NodeObserver({ ...deps, leadsSinceMs: 0, patience: 1, term: 1 });
+  monitor = new NodeObserver({ ...deps, leadsSinceMs: 0, timeoutFactor: 1, term: 1 });
   monitor.onMap(map, 0, 0);
   drains = new NodeDrains({ monitor, scheduler, map: () => map, onAsked: () => undefined });
 }
@@ -200,7 +200,7 @@ describe('a machine with workers', () => {
     await expect(drains.drain(nodeId, remove, [third, sixth])).rejects.toThrow(/holds 10 shard .* for 5 more/);
   });
 
-  test('stays whole if the others cannot serve without it', async () => {
+  test('keeps its positions if the others cannot serve without it', async () => {
     receiveAll();
     await expect(drains.drain(nodeId, remove, [third, fourth])).rejects.toMatchObject({ code: 'NOT_ENOUGH_NODES' });
     drains.check();

@@ -38,7 +38,7 @@ async function cutPower(cluster: VirtualNodes, type: 'resume' | 'undo', folders:
   const { map } = cluster.node(1).side;
   const successions = ALL.map((number) => {
     const member = cluster.node(number).self;
-    return { member, heir: cluster.restart(number, folders[number]).self.incarnation };
+    return { member, successor: cluster.restart(number, folders[number]).self.incarnation };
   });
   await cluster.updateMap(20, applyAll(map, [{ type, group: 0, epoch: groupOf(map).epoch, successions }]));
 }
@@ -59,7 +59,7 @@ async function fill(cluster: VirtualNodes, letter: string): Promise<void> {
 }
 
 describe('with always', () => {
-  test('a write is answered when all members have flushed it, and is there after a power cut', async () => {
+  test('a write is answered when all members have flushed it, and survives a power cut', async () => {
     const cluster = await clusterWith('always');
     cluster.flushMs = 100;
     expect(await cluster.execute(1, write('slow'), 90)).toBeUndefined();

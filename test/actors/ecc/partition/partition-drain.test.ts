@@ -38,7 +38,7 @@ describe('before a planned hand-over', () => {
     served.service.drain();
     served.wallMs += 11;
     const read = served.execute(GET);
-    served.service.upkeep.step();
+    served.service.maintenance.step();
     expect([read.outcome, served.primary.lastIndex]).toEqual([undefined, 1]);
     served.service.end();
     expect(served.givenBack).toEqual([read.pending]);

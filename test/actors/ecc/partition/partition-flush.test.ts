@@ -39,7 +39,7 @@ test('later writes survive the background deletion, and are counted', () => {
   served.committed({ type: 'flush' });
   for (let i = 0; i < 10; i++) served.committed(set('2', { key: key(i) }));
   expect(primary.store.partition.table.liveBytes).toBeGreaterThan(20_000);
-  while (service.upkeep.step()) served.commit();
+  while (service.maintenance.step()) served.commit();
   expect(primary.store.partition.table.liveBytes).toBeLessThan(1_000);
   expect(primary.store.counters).toMatchObject({ keys: 10, liveFrom: 0 });
   for (let i = 0; i < 10; i++) {

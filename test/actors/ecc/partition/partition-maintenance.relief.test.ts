@@ -18,7 +18,7 @@ test.each([
     const onHelped = vi.spyOn(memory, 'onHelped');
     memory.isAskedToReclaim = true;
     memory.heardAtMs = 0;
-    served.service.upkeep.relieveMembers(1_024);
+    served.service.maintenance.relieveMembers(1_024);
     expect(served.rebuilds).toEqual([]);
     expect(onHelped).toHaveBeenCalledExactlyOnceWith(expected);
   },

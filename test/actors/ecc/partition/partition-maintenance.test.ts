@@ -13,10 +13,10 @@ beforeEach(() => {
 
 test('expired values are removed without any request', () => {
   served.committed(set('1', { lifetime: { type: 'ttl', ttlMs: 10 } }));
-  served.service.upkeep.step();
+  served.service.maintenance.step();
   expect(served.primary.lastIndex).toBe(1);
   served.wallMs += 10;
-  served.service.upkeep.step();
+  served.service.maintenance.step();
   expect(served.primary.lastIndex).toBe(2);
   expect(served.primary.store.values.keyCount).toBe(0);
 });
@@ -44,8 +44,8 @@ test('remote segments that cleaning needs are rebuilt one at a time', async () =
   for (const number of sealed) table.dropBytes(number);
   const liveBytes = table.liveBytes;
   expect(liveBytes / table.writtenBytes).toBeLessThan(0.6);
-  served.service.upkeep.step();
-  served.service.upkeep.step();
+  served.service.maintenance.step();
+  served.service.maintenance.step();
   for (let done = 0; done < served.rebuilds.length; done++) {
     expect(served.rebuilds).toHaveLength(done + 1);
     const { numbers, resolve } = served.rebuilds[done] ?? { numbers: [], resolve: () => undefined };
@@ -70,11 +70,11 @@ test('an old dictionary is needed until the log is committed up to where its las
   packer.take([two!], 2);
   // A primary that takes over without this entry finds the previous value.
   served.execute(set('x'));
-  service.upkeep.step();
+  service.maintenance.step();
   expect(primary.lastIndex).toBe(2);
-  expect(service.upkeep.packedFrom).toBeLessThan(2);
+  expect(service.maintenance.packedFrom).toBeLessThan(2);
   served.commit();
-  expect(service.upkeep.packedFrom).toBe(2);
+  expect(service.maintenance.packedFrom).toBe(2);
 });
 
 test('the dead bytes of transactions are cleaned in steps, and not by the next plain write', () => {
@@ -93,7 +93,7 @@ test('the dead bytes of transactions are cleaned in steps, and not by the next p
   served.committed(set('1'));
   expect(table.writtenBytes).toBeGreaterThan(0.9 * writtenBytes);
   let steps = 1;
-  for (; served.service.upkeep.step(); steps++) served.committed(set('1'));
+  for (; served.service.maintenance.step(); steps++) served.committed(set('1'));
   expect(steps).toBeGreaterThan(1);
   expect(table.liveBytes).toBeGreaterThan(0.7 * table.writtenBytes);
 });

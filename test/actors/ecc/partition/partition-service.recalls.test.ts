@@ -63,7 +63,7 @@ test('a flush waits likewise', async () => {
 });
 
 test('a write waits for a node that invalidates its tracking clients', async () => {
-  served.watch.watch(bytes('tracked'), { takers: 0, onChanged: () => recall });
+  served.watch.watch(bytes('tracked'), { consumers: 0, onChanged: () => recall });
   expect(await answeredEarly(set('1', { key: bytes('tracked') }))).toEqual([false]);
 });
 

@@ -106,7 +106,7 @@ test.each([
   served.committed(set('v', { lifetime: { type: 'ttl', ttlMs: 100 } }));
   prepare('t', lock('t'), { type: 'expire', key, lifetime: { type: 'until', atMs: served.wallMs + 60_000 } });
   served.wallMs += 500;
-  served.service.upkeep.step();
+  served.service.maintenance.step();
   send(outcome, 't');
   const inspect = served.execute({ type: 'inspect', key });
   served.commit();

@@ -1,15 +1,15 @@
 import { expect, test } from 'vitest';
 import { fetchCopies } from '../../../../src/cli/transfer/migrate/key-copies.js';
 import { ResyncNeeded } from '../../../../src/cli/transfer/migrate/replica-link.js';
-import type { Question, RedisConnection } from '../../../../src/cli/transfer/redis-source/connection.js';
+import type { RedisCall, RedisConnection } from '../../../../src/cli/transfer/redis-source/connection.js';
 
 /** Fetches keys whose names are their sizes in MiB, and returns the names of those that were dumped. */
 async function fetched(sizes: readonly number[]): Promise<readonly string[]> {
-  const replyTo = ([name, , key]: Question): unknown =>
+  const replyTo = ([name, , key]: RedisCall): unknown =>
     name === 'memory' ? Number(key) * 2 ** 20 : [['master', 1], [1, 0], -1, 'list', Buffer.of()];
   const source = {
     select: () => Promise.resolve(),
-    ask: (questions: readonly Question[]) => Promise.resolve(questions.map(replyTo)),
+    ask: (redisCalls: readonly RedisCall[]) => Promise.resolve(redisCalls.map(replyTo)),
   } as unknown as RedisConnection;
   const copies = await fetchCopies(
     source,

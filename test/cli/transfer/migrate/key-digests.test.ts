@@ -1,7 +1,7 @@
 import { tmpdir } from 'node:os';
 import { expect, test } from 'vitest';
 import { digestsOf } from '../../../../src/cli/transfer/migrate/key-digests.js';
-import type { Question } from '../../../../src/cli/transfer/redis-source/connection.js';
+import type { RedisCall } from '../../../../src/cli/transfer/redis-source/connection.js';
 
 /** Digests one key with little memory, and returns the size of the largest page too. */
 async function digestOf(
@@ -9,7 +9,7 @@ async function digestOf(
   elements: readonly Buffer[],
 ): Promise<{ digest: unknown; pageBytes: number }> {
   let pageBytes = 0;
-  const replyTo = ([, name, , first, second, third]: Question): unknown => {
+  const replyTo = ([, name, , first, second, third]: RedisCall): unknown => {
     if (name === 'TYPE') return type;
     if (name === 'PTTL') return -1;
     const end = type === 'list' ? Number(second) + 1 : Number(first) + Number(third);
@@ -21,7 +21,7 @@ async function digestOf(
     return type === 'list' ? page : [Buffer.from(`${end < elements.length ? end : 0}`), page];
   };
   const scratch = { directory: tmpdir(), memoryBytes: 80_000 };
-  const [key] = await digestsOf((questions) => Promise.resolve(questions.map(replyTo)), [Buffer.from('k')], scratch);
+  const [key] = await digestsOf((redisCalls) => Promise.resolve(redisCalls.map(replyTo)), [Buffer.from('k')], scratch);
   return { digest: key?.digest, pageBytes };
 }
 

@@ -173,7 +173,7 @@ test.each<[what: string, name: string, content: string, message: string]>([
   ['what .env leaves open', 'a.env', 'A=1\nCOLOUR=#fff\n', 'a.env, line 2: # may begin a comment here'],
   ['a quote over several lines', 'a.env', 'KEY="one\ntwo"\n', 'a.env, line 1: a quote is opened'],
   ['a time without a unit', 'a.csv', 'key,value,ttl\na,1,60\n', 'ttl is "60", without a unit'],
-  ['a time that is none', 'a.csv', 'key,value,ttl\na,1,soon\n', 'ttl is "soon"; a TTL is'],
+  ['an invalid time', 'a.csv', 'key,value,ttl\na,1,soon\n', 'ttl is "soon"; a TTL is'],
   ['a time of 0', 'a.csv', 'key,value,ttlMs\na,1,0\n', 'at least 1, or -1 for no expiry'],
   [
     'a dump of memcached-tool that was cut off',

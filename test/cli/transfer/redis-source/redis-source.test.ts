@@ -54,7 +54,7 @@ test('strings of any length arrive unchanged, and the connection is closed after
     '\xff\0\n': '\0\xff',
     large: large.toString('latin1'),
   });
-  await until('nobody is connected', () => redis.connections === 0);
+  await until('no client is connected', () => redis.connections === 0);
 });
 
 test("TTLs are the remaining times, within dcache's limit", async () => {
@@ -93,7 +93,7 @@ test('other types are counted, and strings over a limit are named', async () => 
   });
 });
 
-test('sets, sorted sets and lists come whole, and what is damaged is named', async () => {
+test('sets, sorted sets and lists are read completely, and damaged ones are named', async () => {
   const dumps: Readonly<Record<string, string>> = {
     set: 'AgPABQFiAWEKAOdLbBIqgNL6',
     zset: 'BQPABwAAAAAAAPB/AWEAAAAAAADwPwFiAAAAAAAABMAKAPVvlcAnPGc8',

@@ -18,7 +18,7 @@ const MEMBERS = IDS.map((id) => ({ raftId: id as RaftId, nodeId: `n${id}` as Nod
 class Cluster {
   term = 1;
   leader = 1;
-  patience = 1;
+  timeoutFactor = 1;
   /** Nodes whose messages are lost in both directions while their connections stay open. */
   readonly silent = new Set<number>();
   readonly crashed = new Set<number>();
@@ -98,8 +98,8 @@ class Cluster {
 
   private context(id: number): DiscoveryContext {
     const connected = new Set(IDS.filter((peer) => peer !== id && !this.crashed.has(peer)));
-    const { term, leader, patience } = this;
-    return { term, leader, patience, members: { list: [...this.replaced, ...MEMBERS], founders: IDS }, connected };
+    const { term, leader, timeoutFactor } = this;
+    return { term, leader, timeoutFactor, members: { list: [...this.replaced, ...MEMBERS], founders: IDS }, connected };
   }
 
   private core(id: number): Discovery {
@@ -136,7 +136,7 @@ describe('in ecc mode', () => {
 
   test("the timeout grows with Raft's election timeout", () => {
     const cluster = new Cluster(false);
-    cluster.patience = 4;
+    cluster.timeoutFactor = 4;
     cluster.silent.add(3);
     cluster.run(4 * TIMEOUT_TICKS);
     expect(cluster.masters(1)).toBe('n1 n2 n3');

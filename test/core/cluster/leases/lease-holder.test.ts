@@ -45,7 +45,7 @@ test('a reply to an older heartbeat does not shorten the lease', () => {
 });
 
 test.each<[string, HeartbeatReply]>([
-  ['to another life', reply(1, { incarnation: 8 as Incarnation })],
+  ['to another incarnation', reply(1, { incarnation: 8 as Incarnation })],
   ['to a heartbeat that was never sent', reply(2)],
   ['without a lease', reply(1, { leaseMs: 0 })],
 ])('a reply %s gives nothing', (_, given) => {

@@ -131,7 +131,7 @@ describe('a release request to a primary', () => {
       exceptGroups: [0],
     });
     const [lease] = ledger.leases(NOW + 700);
-    if (lease === undefined) throw new Error('the others go on');
+    if (lease === undefined) throw new Error('the others continue');
     // This follows from the grant at 499.
     expect([0, 1].map((group) => leaseEndMs(lease, group))).toEqual([NOW + 1_049, NOW + 1_250]);
   });

@@ -22,11 +22,11 @@ describe('a group', () => {
   });
 
   test('is lost once too few are up or may return', () => {
-    const [trouble] = unavailableGroupsOf(
+    const [unavailable] = unavailableGroupsOf(
       MAP,
       observe(MAP, 5, { 1: RECREATE_ADVICE, 2: RECREATE_ADVICE, 4: RECREATE_ADVICE }),
     );
-    expect(trouble).toEqual({ group: 0, epoch: 1, over: [node(1), node(2), node(4)], silent: [], isLost: true });
+    expect(unavailable).toEqual({ group: 0, epoch: 1, over: [node(1), node(2), node(4)], silent: [], isLost: true });
   });
 
   test('is also lost if its silent members were removed from the cluster', () => {
@@ -38,7 +38,7 @@ describe('a group', () => {
 
   test('needs no more members than a declared loss has left', () => {
     const survivors = [incarnationOf(3), incarnationOf(5)];
-    const after = applyMapCommand(MAP, { type: 'accept-loss', group: 0, epoch: 1, survivors, beginners: [] }, 9);
+    const after = applyMapCommand(MAP, { type: 'accept-loss', group: 0, epoch: 1, survivors, emptyMembers: [] }, 9);
     expect(
       unavailableGroupsOf(after, observe(after, 5, { 1: RECREATE_ADVICE, 2: RECREATE_ADVICE, 4: RECREATE_ADVICE })),
     ).toEqual([]);
@@ -59,7 +59,7 @@ describe('a loss', () => {
       group: 0,
       epoch: 1,
       survivors: [incarnationOf(3), incarnationOf(5)],
-      beginners: [],
+      emptyMembers: [],
     });
     const other = { acceptedLosses: [{ group: 0, epoch: 2 }] };
     expect(planMapChange(MAP, observe(MAP, 5, three, other))?.type).not.toBe('accept-loss');
@@ -76,7 +76,7 @@ describe('a loss', () => {
     expect(planMapChange(MAP, observe(MAP, 5, three, fresh))?.type).not.toBe('accept-loss');
   });
 
-  test('waits for a survivor that a new leader has not heard yet', () => {
+  test('waits for a survivor from which a new leader has no heartbeat yet', () => {
     const changes = { ...three, 3: { incarnation: 0 } };
     const fresh = { ...accepted, leadsSinceMs: NOW - 690, leases: [], timings: { ...TIMINGS, leaseMs: 300 } };
     expect(planMapChange(MAP, observe(MAP, 5, changes, fresh))?.type).not.toBe('accept-loss');
@@ -92,7 +92,7 @@ describe('a loss', () => {
       group: 0,
       epoch: 1,
       survivors: [incarnationOf(3)],
-      beginners: [incarnationOf(1, 2), incarnationOf(2, 2)],
+      emptyMembers: [incarnationOf(1, 2), incarnationOf(2, 2)],
     });
   });
 
@@ -150,7 +150,7 @@ describe('a group that is damaged', () => {
   test('has its loss declared once it is accepted, with all members as survivors', () => {
     expect(planMapChange(MAP, observe(MAP, 5, { 4: reported() }))).toBeUndefined();
     const command = planMapChange(MAP, observe(MAP, 5, { 4: reported() }, accepted));
-    expect(command).toMatchObject({ type: 'accept-loss', group: 0, epoch: 1, beginners: [] });
+    expect(command).toMatchObject({ type: 'accept-loss', group: 0, epoch: 1, emptyMembers: [] });
     if (command === undefined) throw new Error('something is planned');
     const after = applyMapCommand(MAP, command, 9);
     expect(groupOf(after)).toMatchObject({

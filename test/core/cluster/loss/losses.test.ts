@@ -35,8 +35,8 @@ describe('groups that begin empty', () => {
   test('are others than those of a declared loss', () => {
     expect(groupsThatLost('declared', first, afterColdStart, incarnationOf(1, 2))).toEqual([]);
     const survivors = [incarnationOf(2)];
-    const beginners = [incarnationOf(1, 2)];
-    const lost = applyMapCommand(first, { type: 'accept-loss', group: 0, epoch: 1, survivors, beginners }, 20);
+    const emptyMembers = [incarnationOf(1, 2)];
+    const lost = applyMapCommand(first, { type: 'accept-loss', group: 0, epoch: 1, survivors, emptyMembers }, 20);
     expect(groupsThatLost('declared', first, lost, incarnationOf(2))).toEqual([0]);
     expect(groupsThatLost('began-empty', first, lost, incarnationOf(2))).toEqual([]);
   });

@@ -18,7 +18,7 @@ const PARTIAL = { isJournaled: true, isPartial: true, logs: [] };
 const EMPTY = { incarnation: 2, leased: false };
 
 /** These nodes have returned with the data of group 0 from their first incarnations. */
-function heirs(numbers: readonly number[], changed: Changes[number] = {}, kind = STOPPED): Changes {
+function successors(numbers: readonly number[], changed: Changes[number] = {}, kind = STOPPED): Changes {
   const reportOf = (number: number) => ({
     resumes: [{ group: 0, incarnation: incarnationOf(number).incarnation, ...kind }],
   });
@@ -36,7 +36,7 @@ function resume(...numbers: number[]): Extract<MapCommand, { type: 'resume' }> {
 }
 
 function successionsOf(numbers: readonly number[]): readonly Succession[] {
-  return numbers.map((number) => ({ member: incarnationOf(number), heir: incarnationOf(number, 2).incarnation }));
+  return numbers.map((number) => ({ member: incarnationOf(number), successor: incarnationOf(number, 2).incarnation }));
 }
 
 function plan(changes: Changes, changed: Partial<Observations> = {}): MapCommand | undefined {
@@ -45,37 +45,37 @@ function plan(changes: Changes, changed: Partial<Observations> = {}): MapCommand
 
 describe('successors', () => {
   test('resume immediately when all are back, in a new epoch and without a loss', () => {
-    expect(plan(heirs([1, 2, 3, 4, 5], { cameMsAgo: 50 }))).toEqual(resume(1, 2, 3, 4, 5));
+    expect(plan(successors([1, 2, 3, 4, 5], { cameMsAgo: 50 }))).toEqual(resume(1, 2, 3, 4, 5));
     const after = applyAll(MAP, [resume(1, 2, 3, 4, 5)]);
     expect(groupOf(after)).toEqual({ ...groupOf(MAP), epoch: 2, inSync: incarnations(5, 2), former: incarnations(5) });
   });
 
-  test('wait a while for the others, and for ever while they are too few', () => {
+  test('wait a while for the others, and forever while they are too few', () => {
     const away = { 3: SILENT, 4: SILENT, 5: SILENT };
-    expect(plan({ ...away, ...heirs([1, 2, 3], { cameMsAgo: 1_000 }) })).toBeUndefined();
-    expect(plan({ ...away, ...heirs([1, 2, 3]) })).toEqual(resume(1, 2, 3));
-    expect(plan({ ...away, ...heirs([1, 2]) })).toBeUndefined();
+    expect(plan({ ...away, ...successors([1, 2, 3], { cameMsAgo: 1_000 }) })).toBeUndefined();
+    expect(plan({ ...away, ...successors([1, 2, 3]) })).toEqual(resume(1, 2, 3));
+    expect(plan({ ...away, ...successors([1, 2]) })).toBeUndefined();
   });
 
   test('wait for the lease of the previous incarnation, which is not removed meanwhile', () => {
-    expect(plan(heirs([5], { leased: true }))).toBeUndefined();
-    expect(plan(heirs([5]))).toEqual(resume(5));
+    expect(plan(successors([5], { leased: true }))).toBeUndefined();
+    expect(plan(successors([5]))).toEqual(resume(5));
   });
 
   test('that are down again have lost nothing', () => {
-    expect(unavailableGroupsOf(MAP, observe(MAP, 5, heirs([1, 2, 3], SILENT)))).toMatchObject([
+    expect(unavailableGroupsOf(MAP, observe(MAP, 5, successors([1, 2, 3], SILENT)))).toMatchObject([
       { over: [], isLost: false },
     ]);
   });
 
   test('resume before a loss is declared, so that their data is kept', () => {
-    expect(plan({ 1: EMPTY, 2: EMPTY, 4: EMPTY, ...heirs([3]) }, { lossPolicy: 'reset' })).toEqual(resume(3));
+    expect(plan({ 1: EMPTY, 2: EMPTY, 4: EMPTY, ...successors([3]) }, { lossPolicy: 'reset' })).toEqual(resume(3));
   });
 
   test('are ignored with the image of another incarnation, or before all nodes support them', () => {
     const old = { resumes: [{ group: 0, incarnation: incarnationOf(1, 7).incarnation, ...STOPPED }] };
     expect(plan({ 1: { ...EMPTY, report: old } })?.type).toBe('remove');
-    expect(plan(heirs([1]), { clusterVersion: 4 })?.type).toBe('remove');
+    expect(plan(successors([1]), { clusterVersion: 4 })?.type).toBe('remove');
   });
 });
 
@@ -86,7 +86,7 @@ test('an incarnation is resumed once, and only while it is in sync', () => {
     type: 'resume',
     group: 0,
     epoch: 2,
-    successions: [{ member: incarnationOf(1), heir: incarnationOf(1, 3).incarnation }],
+    successions: [{ member: incarnationOf(1), successor: incarnationOf(1, 3).incarnation }],
   } as const;
   for (const map of [resumed, out]) expect(applyMapCommand(map, again, 20)).toBe(map);
   expect(applyMapCommand(resumed, resume(2), 20)).toBe(resumed);
@@ -95,7 +95,7 @@ test('an incarnation is resumed once, and only while it is in sync', () => {
 test('after a stop that was cut short, only the groups that too few have written begin empty', () => {
   const map = newMap(3, 2);
   const command: MapCommand = { type: 'cold-start', epochs: [SPARED, 1, 1, 1, 1], members: incarnations(5, 2) };
-  const changes = { ...heirs([1, 2, 3]), 4: EMPTY, 5: EMPTY };
+  const changes = { ...successors([1, 2, 3]), 4: EMPTY, 5: EMPTY };
   expect(planMapChange(map, observe(map, 5, changes))).toEqual(command);
   const after = applyAll(map, [command]);
   expect(after.groups.map(({ lossGeneration }) => lossGeneration)).toEqual([0, 1, 1, 1, 1]);
@@ -117,24 +117,24 @@ describe('journals that lack the last moments', () => {
   });
 
   test('count for nothing while enough members live', () => {
-    expect(plan(heirs([1, 5], {}, PARTIAL))?.type).toBe('remove');
+    expect(plan(successors([1, 5], {}, PARTIAL))?.type).toBe('remove');
   });
 
   test('are not dropped by a new leader for members that it has not heard from yet', () => {
     const unheard = { incarnation: 0, leased: false };
-    const changes = { ...heirs([5], {}, PARTIAL), 2: unheard, 3: unheard, 4: unheard };
+    const changes = { ...successors([5], {}, PARTIAL), 2: unheard, 3: unheard, 4: unheard };
     expect(plan(changes, { leadsSinceMs: NOW - 100 })).toBeUndefined();
   });
 
   test('are rolled back to instead of a cold start when all nodes have exited, which is reported', () => {
-    expect(plan(heirs([1, 2, 3, 4, 5], {}, PARTIAL))).toEqual(undo(1, 2, 3, 4, 5));
+    expect(plan(successors([1, 2, 3, 4, 5], {}, PARTIAL))).toEqual(undo(1, 2, 3, 4, 5));
     const after = applyAll(MAP, [undo(1, 2, 3, 4, 5)]);
     expect(groupOf(after)).toMatchObject({ inSync: incarnations(5, 2), lossGeneration: 1, loss: 'undone', undone: 1 });
     expect(decodeMap(encodeMap(after))).toEqual(after);
   });
 
   test('remove a surviving member once it has released its partitions', () => {
-    const changes = heirs([3, 4, 5], {}, PARTIAL);
+    const changes = successors([3, 4, 5], {}, PARTIAL);
     const observed = observe(MAP, 5, changes, { members: nodes(5), lossPolicy: 'reset' });
     expect(planMapChange(MAP, observed)).toBeUndefined();
     expect(planLetGo(MAP, observed).map(({ member }) => member)).toEqual([incarnationOf(1), incarnationOf(2)]);
@@ -143,14 +143,14 @@ describe('journals that lack the last moments', () => {
   });
 
   test('are not mixed with what was written at a stop, which may be ahead of them', () => {
-    const changes = { ...heirs([1, 2, 3], {}, PARTIAL), ...heirs([4]), 5: EMPTY };
+    const changes = { ...successors([1, 2, 3], {}, PARTIAL), ...successors([4]), 5: EMPTY };
     expect(plan(changes)).toEqual(undo(1, 2, 3));
     expect(applyMapCommand(MAP, undo(1, 2), 20)).toBe(MAP);
   });
 
   test('wait for silent members that would be enough by themselves', () => {
     const map = { ...newMap(2, 2), groups: newMap(2, 2).groups.slice(0, 1) };
-    const changes = { ...heirs([1, 2], {}, PARTIAL), 3: SILENT, 4: SILENT };
+    const changes = { ...successors([1, 2], {}, PARTIAL), 3: SILENT, 4: SILENT };
     expect(planMapChange(map, observe(map, 4, changes, { members: nodes(4) }))).toBeUndefined();
   });
 });

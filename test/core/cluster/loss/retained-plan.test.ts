@@ -44,14 +44,14 @@ test('only a request that names a ready copy rolls back', () => {
   const plan = (readyJoinIndex: number, changed: Parameters<typeof observe>[3]) =>
     planMapChange(PREPARED, observe(PREPARED, 3, { 1: retaining(5, readyJoinIndex), 3: RECREATE_ADVICE }, changed));
   const naming = (joinIndex: number) => ({ acceptedLosses: [{ group: 0, epoch: 2, rollBackTo: [joinIndex] }] });
-  expect(plan(10, naming(10))).toMatchObject({ beginners: [], rollBack: { joinIndexes: [10] } });
+  expect(plan(10, naming(10))).toMatchObject({ emptyMembers: [], rollBack: { joinIndexes: [10] } });
   expect([plan(10, {}), plan(0, naming(10)), plan(10, naming(9))]).toEqual([undefined, undefined, undefined]);
   expect(plan(10, { lossPolicy: 'reset' })).toEqual({
     type: 'accept-loss',
     group: 0,
     epoch: 2,
     survivors: [incarnationOf(2)],
-    beginners: [incarnationOf(1)],
+    emptyMembers: [incarnationOf(1)],
   });
 });
 
@@ -60,7 +60,7 @@ test('a retained state is not promoted otherwise, or beside a member of its part
   const rollBack = { joinIndexes: [10], declarations: [] };
   for (const command of [
     { type: 'promote', ...named, member: incarnationOf(1), joinIndex: 10, declarations: [] },
-    { type: 'accept-loss', ...named, survivors: [incarnationOf(3)], beginners: [], rollBack },
+    { type: 'accept-loss', ...named, survivors: [incarnationOf(3)], emptyMembers: [], rollBack },
   ] as const)
     expect(applyMapCommand(PREPARED, command, 20)).toBe(PREPARED);
 });

@@ -60,8 +60,8 @@ describe('create-groups', () => {
     ['there are groups', MAP, create],
     ['it has no groups', EMPTY_MAP, { ...create, groups: [] }],
     ['the code cannot be used', EMPTY_MAP, { ...create, k: 2, m: 3 }],
-    ['the life of a holder is missing', EMPTY_MAP, { ...create, members: incarnations(4) }],
-    ['a node has two lives', EMPTY_MAP, { ...create, members: [...incarnations(5), incarnationOf(1, 2)] }],
+    ['the incarnation of a holder is missing', EMPTY_MAP, { ...create, members: incarnations(4) }],
+    ['a node has two incarnations', EMPTY_MAP, { ...create, members: [...incarnations(5), incarnationOf(1, 2)] }],
     ['a group has too few holders', EMPTY_MAP, { ...create, groups: [nodes(4)] }],
     ['a node has two positions', EMPTY_MAP, { ...create, groups: [[...nodes(4), node(1)]] }],
   ])('has no effect when %s', (_, map, command) => {
@@ -96,7 +96,7 @@ describe('remove', () => {
     ['it is of another epoch', MAP, remove(1, 2)],
     ['the group does not exist', MAP, { ...remove(1, 1), group: 9 } as MapCommand],
     [
-      'the member is another life of its node',
+      'the member is another incarnation of its node',
       MAP,
       { type: 'remove', group: 0, epoch: 1, member: incarnationOf(1, 2) },
     ],
@@ -125,7 +125,7 @@ describe('join', () => {
     expect(group.epoch).toBe(2);
   });
 
-  test('replaces the attempt that it was planned from, also by the same life', () => {
+  test('replaces the attempt that it was planned from, also by the same incarnation', () => {
     const joining = applyMapCommand(without1, join(1, 2), 77);
     const again = applyMapCommand(joining, join(1, 2, 2, 77), 80);
     expect(groupOf(again).joining).toEqual([{ ...incarnationOf(1, 2), joinIndex: 80 }]);
@@ -134,7 +134,7 @@ describe('join', () => {
 
   test.each<[string, MapCommand]>([
     ['it is of another epoch', join(1, 1)],
-    ['a life of its node is in sync', join(2, 2)],
+    ['an incarnation of its node is in sync', join(2, 2)],
     ['the node holds nothing', join(6, 2)],
     ['there is no attempt to replace', join(1, 2, 2, 5)],
   ])('has no effect when %s', (_, command) => {
@@ -211,14 +211,14 @@ describe('promote', () => {
   test.each<[string, ClusterMap, MapCommand]>([
     ['it is of another epoch', data, { ...promoteData, epoch: 1 }],
     ['it is of another attempt', data, { ...promoteData, joinIndex: 76 }],
-    ['the learner is another life', data, { ...promoteData, member: incarnationOf(1, 3) }],
-    ['nobody has declared', data, { ...promoteData, declarations: [] }],
+    ['the learner is another incarnation', data, { ...promoteData, member: incarnationOf(1, 3) }],
+    ['no primary has declared it complete', data, { ...promoteData, declarations: [] }],
     ['the declaration is of another group', data, { ...promoteData, declarations: [{ ...first, group: 1 }] }],
     ['the declaration is of another position', data, { ...promoteData, declarations: [{ ...first, position: 1 }] }],
     ['the declaration is of another epoch', data, { ...promoteData, declarations: [{ ...first, epoch: 1 }] }],
     ['the declaration is of another attempt', data, { ...promoteData, declarations: [{ ...first, joinIndex: 76 }] }],
     [
-      'the declaration is of another life',
+      'the declaration is for another incarnation',
       data,
       { ...promoteData, declarations: [{ ...first, learner: incarnationOf(1, 3) }] },
     ],
@@ -271,8 +271,8 @@ describe('cold-start', () => {
     ['a group has another epoch', { ...coldStart, epochs: [2, 1, 1, 1, 1] }],
     ['a group is missing', { ...coldStart, epochs: [1, 1, 1, 1] }],
     ['an in-sync node may return', { ...coldStart, members: incarnations(4, 2) }],
-    ['an in-sync life goes on', { ...coldStart, members: [...incarnations(4, 2), incarnationOf(5)] }],
-    ['a node has two lives', { ...coldStart, members: [...incarnations(5, 2), incarnationOf(1, 3)] }],
+    ['an in-sync incarnation is still running', { ...coldStart, members: [...incarnations(4, 2), incarnationOf(5)] }],
+    ['a node has two incarnations', { ...coldStart, members: [...incarnations(5, 2), incarnationOf(1, 3)] }],
   ])('has no effect when %s', (_, command) => {
     expectNoEffect(MAP, command);
   });
@@ -280,8 +280,8 @@ describe('cold-start', () => {
 
 describe('accept-loss', () => {
   // Group 0: data on n1, n2, n3, parity on n4, n5. Group 1: data on n2, n3, n4, parity on n5, n1.
-  const accept = (group: number, survivors: readonly GroupMember[], beginners: readonly GroupMember[] = []) =>
-    ({ type: 'accept-loss', group, epoch: 1, survivors, beginners }) as const;
+  const accept = (group: number, survivors: readonly GroupMember[], emptyMembers: readonly GroupMember[] = []) =>
+    ({ type: 'accept-loss', group, epoch: 1, survivors, emptyMembers }) as const;
 
   test("keeps the survivors' data in a new epoch, with parity holders acting for the missing nodes", () => {
     const after = groupOf(applyAll(MAP, [accept(0, [incarnationOf(2), incarnationOf(5)])]));
@@ -341,7 +341,7 @@ describe('accept-loss', () => {
     ['a survivor was out of sync', MAP, accept(0, [incarnationOf(5, 2)])],
     ['a node is named twice', MAP, accept(0, [incarnationOf(5), incarnationOf(5)])],
     ['a position begins empty that a parity holder knows', MAP, accept(0, [incarnationOf(5)], [incarnationOf(1, 2)])],
-    ['a position would have nobody', MAP, accept(0, [incarnationOf(2)], [incarnationOf(1, 2)])],
+    ['a position would have no member', MAP, accept(0, [incarnationOf(2)], [incarnationOf(1, 2)])],
     [
       'a position begins on another node than its holder',
       MAP,
@@ -370,8 +370,8 @@ describe('replace-holder', () => {
     ['the holder is in sync', MAP, replace(1, 3, 6)],
     ['the holder is joining', joining, replace(2, 3, 6)],
     ['the group has another epoch', out, replace(1, 3, 6)],
-    ['the node holds no place of the group', out, replace(2, 7, 6)],
-    ['the other one holds a place already', out, replace(2, 3, 5)],
+    ['the node holds no position of the group', out, replace(2, 7, 6)],
+    ['the other node holds a position already', out, replace(2, 3, 5)],
   ])('has no effect when %s', (_, map, command) => {
     expectNoEffect(map, command);
   });
@@ -379,7 +379,7 @@ describe('replace-holder', () => {
 
 describe('acknowledge-loss', () => {
   const lost = applyAll(MAP, [
-    { type: 'accept-loss', group: 0, epoch: 1, survivors: [incarnationOf(5)], beginners: [] },
+    { type: 'accept-loss', group: 0, epoch: 1, survivors: [incarnationOf(5)], emptyMembers: [] },
   ]);
 
   test('ends the notice, and nothing else', () => {
@@ -433,10 +433,10 @@ describe('a position moves', () => {
 
   const out = applyAll(MAP, [remove(3, 1)]);
   test.each<[string, ClusterMap, MapCommand]>([
-    ['somebody is missing', out, begin(1, 6, 2)],
+    ['a member is missing', out, begin(1, 6, 2)],
     ['another one moves', applyAll(MAP, [begin(1)]), begin(2, 7)],
-    ['the node holds a place already', MAP, begin(1, 5)],
-    ['there is no such place', MAP, begin(5)],
+    ['the node holds a position already', MAP, begin(1, 5)],
+    ['there is no such position', MAP, begin(5)],
     ['the group has another epoch', MAP, begin(1, 6, 2)],
   ])('has no effect when %s', (_, map, command) => {
     expectNoEffect(map, command);

@@ -27,7 +27,7 @@ test('the end with the larger share over all groups leaves, although it is the p
   expect(linkVictim(MAP, groupOf(MAP), observed)).toEqual({ type: 'member', member: incarnationOf(1) });
 });
 
-test('links to nodes that are not alive count neither as broken nor as whole', () => {
+test('links to nodes that are not alive count as neither broken nor working', () => {
   const observed = observe(MAP, 5, { 1: { report: waitingFor(4, 5) }, 5: { heardMsAgo: 700 } });
   expect(linkVictim(MAP, groupOf(MAP), observed)).toEqual({ type: 'member', member: incarnationOf(4) });
 });

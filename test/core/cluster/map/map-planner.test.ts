@@ -322,7 +322,7 @@ describe('promotion', () => {
 
   test.each([
     ['the learner has not heartbeat for too long', { 1: { incarnation: 2, heardMsAgo: 700 } }, complete1],
-    ['the learner is another life now', { 1: { incarnation: 3 } }, complete1],
+    ['the learner is another incarnation now', { 1: { incarnation: 3 } }, complete1],
     [
       'the attempt has failed',
       { 1: { incarnation: 2, report: { brokenJoins: [{ group: 0, joinIndex: 10 }] } } },
@@ -382,9 +382,9 @@ describe('cold start', () => {
   });
 
   test.each([
-    ['one life goes on', { ...all, 3: {} }],
-    ['one life may return', { ...all, 3: { incarnation: 0, leased: false } }],
-    ['a lease of an earlier life may be running', { ...all, 3: { incarnation: 2 } }],
+    ['one incarnation is still running', { ...all, 3: {} }],
+    ['one incarnation may return', { ...all, 3: { incarnation: 0, leased: false } }],
+    ['a lease of an earlier incarnation may be running', { ...all, 3: { incarnation: 2 } }],
   ])('does not come when %s', (_, changes) => {
     expect(planMapChange(MAP, observe(MAP, 5, changes))?.type).not.toBe('cold-start');
   });

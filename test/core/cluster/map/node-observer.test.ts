@@ -20,7 +20,7 @@ function monitor(map = MAP): NodeObserver {
     groupsPerNode: 1,
     replaceAfterMs: 0,
     leadsSinceMs: NOW,
-    patience: 1,
+    timeoutFactor: 1,
     term: TERM,
     members: () => [],
     clusterVersion: () => 1,
@@ -57,7 +57,7 @@ const receiveAnswered = (to: NodeObserver, member: GroupMember, nowMs = NOW, ter
 const receiveAll = (to: NodeObserver, nowMs: number, reports: Readonly<Record<number, Partial<DataReport>>> = {}) =>
   incarnations(5).map((member, i) => receive(to, member, nowMs, nowMs, reports[i + 1]));
 
-test('once n nodes have been heard the groups are created', () => {
+test('the groups are created once n nodes have sent heartbeats', () => {
   const empty = monitor(EMPTY_MAP);
   for (const member of incarnations(4)) receive(empty, member);
   expect(empty.plan(NOW)[0]).toBeUndefined();

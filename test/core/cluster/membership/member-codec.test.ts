@@ -49,14 +49,14 @@ function format<T>(some: fc.Arbitrary<T>, encode: (value: T) => Uint8Array, deco
 
 describe.each(Object.entries(FORMATS))('%s', (_, { roundTrip, cutShort }) => {
   test('is decoded as it was encoded', roundTrip);
-  test('is refused when it was cut short or goes on', cutShort);
+  test('is refused when it is truncated or has trailing bytes', cutShort);
 });
 
 test('the list before the first entry can be written and read', () => {
   expect(decodeMembers(encodeMembers(NO_MEMBERS))).toEqual(NO_MEMBERS);
 });
 
-test('an empty context adds nobody', () => {
+test('an empty context adds no member', () => {
   expect(decodeAddedMembers(new Uint8Array(0))).toEqual([]);
 });
 

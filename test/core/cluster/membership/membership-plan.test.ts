@@ -44,13 +44,13 @@ describe('promotion', () => {
   });
 
   test.each<[string, Partial<MembershipObservation>]>([
-    ['another change is under way', { joint: true }],
+    ['another change is in progress', { joint: true }],
     ['its handshake is unknown', { locationOf: () => undefined }],
     ['it is an additional worker', { locationOf: () => ({ machine: 'n1', workers: 2, zone: 'a' }) }],
     ['there is no learner', { learners: [] }],
-    ['it lacks more than what is under way in a busy cluster', { progress: [caughtUp(4, { match: 400 })] }],
+    ['it lacks more than what is in flight in a busy cluster', { progress: [caughtUp(4, { match: 400 })] }],
     ['nothing is known to be on its disk', { commit: 0, progress: [caughtUp(4, { match: 0 })] }],
-    ['it is not heard from', { progress: [caughtUp(4, { recentlyActive: false })] }],
+    ['it is silent', { progress: [caughtUp(4, { recentlyActive: false })] }],
     ['the leader knows nothing of it', { progress: [] }],
     ['it is not listed', { learners: [9], progress: [caughtUp(9)] }],
   ])('waits while %s', (_, changed) => {
@@ -111,7 +111,7 @@ describe('a voter that is down for too long (I16)', () => {
     ]);
   });
 
-  test('keeps its vote until then, for ever where that is switched off, and while another change is under way', () => {
+  test('keeps its vote until then, forever if that is disabled, and while another change is in progress', () => {
     const late = at(5, [], { progress: [silent(3, WAIT_MS - 1)] });
     expect(changesOf(5, late)).toBeUndefined();
     expect(changesOf(5, at(5, [3]), 0)).toBeUndefined();
@@ -210,7 +210,7 @@ describe('votes across zones', () => {
   test.each([
     ['the zones differ by one', inZones('aabab')],
     ['a zone is unknown', inZones('aa ac')],
-    ['another change is under way', inZones('aabac', { joint: true })],
+    ['another change is in progress', inZones('aabac', { joint: true })],
     ['a voter is silent', inZones('aabac', { progress: [caughtUp(2), caughtUp(5)] })],
   ])('do not move if %s', (_, observation) => {
     expect(planExchange(five, observation, 1)).toBeUndefined();

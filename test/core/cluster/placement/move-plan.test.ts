@@ -218,10 +218,10 @@ describe('nothing moves', () => {
   test.each<[string, ClusterMap, Partial<Observations>]>([
     ['while nodes of release 0.1.0 are members', MAP, { clusterVersion: 1 }],
     ['while the leader is new', MAP, { leadsSinceMs: NOW - 10 }],
-    ['while somebody is missing on the same nodes', missing, {}],
-    ['while another place moves on the same nodes', moving, {}],
+    ['while a member is missing on the same nodes', missing, {}],
+    ['while another position moves on the same nodes', moving, {}],
     ['to a node that could not take one just now', MAP, { movesBarredUntilMs: new Map([[node(6), NOW + 1]]) }],
-    ['to a node that is to be taken out', MAP, { removing: new Set([node(6)]) }],
+    ['to a node that is being removed', MAP, { removing: new Set([node(6)]) }],
   ])('%s', (_, map, changed) => {
     expect(plan(map, 6, changed)).toBeUndefined();
   });

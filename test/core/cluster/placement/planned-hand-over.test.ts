@@ -68,7 +68,7 @@ describe('a node that is leaving', () => {
 
   test.each([
     ['it can leave', ONE, { 1: LEAVING }],
-    ['somebody is about to come in sync', WITHOUT_1_2, { 3: LEAVING, 1: { incarnation: 2 }, 2: { incarnation: 2 } }],
+    ['a learner is about to come in sync', WITHOUT_1_2, { 3: LEAVING, 1: { incarnation: 2 }, 2: { incarnation: 2 } }],
     ['it is not leaving', WITHOUT_1_2, {}],
   ])('is not refused when %s', (_, map, changes) => {
     expect(isLeaveRefused(map, observe(map, 5, changes), incarnationOf(3))).toBe(false);

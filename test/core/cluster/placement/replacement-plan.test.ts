@@ -55,7 +55,7 @@ const replaced = (group: number, by: number, holder = 3, epoch = 2): MapCommand 
 });
 
 describe('another node gets the position of a holder', () => {
-  test('that was taken out of the cluster', () => {
+  test('that was removed from the cluster', () => {
     expect(plan(OUT, 0, 6, GONE, [3])).toEqual(replaced(0, 6));
     expect(planMapChange(OUT, observe(OUT, 6, GONE, { members: without(6, 3) }))).toEqual(replaced(0, 6));
   });
@@ -128,7 +128,7 @@ function replaceAll(map: ClusterMap, count: number, changes: Changes, removed: r
   return applyAll(map, commands);
 }
 
-const placesOfAll = (map: ClusterMap) =>
+const positionsOfAll = (map: ClusterMap) =>
   Object.fromEntries([...shardPositionsHeld(map.groups)].sort(([a], [b]) => (a < b ? -1 : 1)));
 
 /** RS(3, 2) with seven groups on n1 to n7, each starting one node later. */
@@ -149,25 +149,25 @@ function without3(map: ClusterMap): ClusterMap {
 describe('the positions of a node that is gone', () => {
   test('are shared by all other nodes', () => {
     const map = replaceAll(without3(WIDE), 7, GONE, [3]);
-    expect(placesOfAll(map)).toEqual({ n1: 6, n2: 6, n4: 6, n5: 6, n6: 6, n7: 5 });
+    expect(positionsOfAll(map)).toEqual({ n1: 6, n2: 6, n4: 6, n5: 6, n6: 6, n7: 5 });
     expect(map.groups.every(({ holders }) => new Set(holders).size === 5)).toBe(true);
   });
 
   test('go first to the node that holds the fewest', () => {
-    expect(placesOfAll(replaceAll(OUT, 7, GONE, [3]))).toEqual({ n1: 5, n2: 5, n4: 5, n5: 5, n6: 3, n7: 2 });
+    expect(positionsOfAll(replaceAll(OUT, 7, GONE, [3]))).toEqual({ n1: 5, n2: 5, n4: 5, n5: 5, n6: 3, n7: 2 });
   });
 
   test('never go to a node without memory for another', () => {
     const full = { report: { mostPlaces: 5 } };
     const few = { ...GONE, 1: full, 2: full, 4: full, 5: full, 6: { report: { mostPlaces: 7 } }, 7: full };
     const map = replaceAll(without3(WIDE), 7, few, [3]);
-    expect(placesOfAll(map)).toMatchObject({ n1: 5, n2: 5, n3: 3, n4: 5, n5: 5, n6: 7, n7: 5 });
-    expect(placesOfAll(replaceAll(map, 7, few, [3]))).toEqual(placesOfAll(map));
+    expect(positionsOfAll(map)).toMatchObject({ n1: 5, n2: 5, n3: 3, n4: 5, n5: 5, n6: 7, n7: 5 });
+    expect(positionsOfAll(replaceAll(map, 7, few, [3]))).toEqual(positionsOfAll(map));
   });
 
   test('never go to a node that reports that its share does not fit', () => {
     const short = { ...GONE, 6: { report: { refillPaused: true } } };
-    expect(placesOfAll(replaceAll(OUT, 7, short, [3]))).toEqual({ n1: 5, n2: 5, n4: 5, n5: 5, n7: 5 });
+    expect(positionsOfAll(replaceAll(OUT, 7, short, [3]))).toEqual({ n1: 5, n2: 5, n4: 5, n5: 5, n7: 5 });
   });
 
   test('go to the zone with the fewest holders of the group, whatever the nodes hold', () => {

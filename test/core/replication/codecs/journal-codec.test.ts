@@ -14,15 +14,15 @@ const FRAME_BYTES = frameAt(0).length;
 const file = (): Uint8Array => Uint8Array.from(Buffer.concat([0, 1, 2].map((i) => frameAt(i * FRAME_BYTES))));
 
 test('records round-trip', () => {
-  const { payloads, wholeBytes, isDamaged } = framesIn(7, file());
+  const { payloads, intactBytes, isDamaged } = framesIn(7, file());
   expect(payloads.map((payload) => [...recordsIn(payload)])).toEqual([SOME_RECORDS, SOME_RECORDS, SOME_RECORDS]);
-  expect([wholeBytes, isDamaged]).toEqual([3 * FRAME_BYTES, false]);
+  expect([intactBytes, isDamaged]).toEqual([3 * FRAME_BYTES, false]);
 });
 
 test('a file that is truncated anywhere yields the frames before the cut', () => {
   for (let length = 0; length < 3 * FRAME_BYTES; length++) {
-    const wholeBytes = length - (length % FRAME_BYTES);
-    expect(framesIn(7, file().slice(0, length))).toMatchObject({ wholeBytes, isDamaged: false });
+    const intactBytes = length - (length % FRAME_BYTES);
+    expect(framesIn(7, file().slice(0, length))).toMatchObject({ intactBytes, isDamaged: false });
   }
 });
 
@@ -30,7 +30,7 @@ test('a corrupt byte is a torn write in the last frame, and corruption in an ear
   for (let at = 0; at < 3 * FRAME_BYTES; at++) {
     const bytes = file();
     bytes[at] = (bytes[at] ?? 0) ^ 4;
-    expect(framesIn(7, bytes)).toMatchObject({ wholeBytes: at - (at % FRAME_BYTES), isDamaged: at < 2 * FRAME_BYTES });
+    expect(framesIn(7, bytes)).toMatchObject({ intactBytes: at - (at % FRAME_BYTES), isDamaged: at < 2 * FRAME_BYTES });
   }
 });
 

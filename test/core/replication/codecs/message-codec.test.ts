@@ -122,7 +122,7 @@ test.each<[string, DataMessage, RegExp]>([
   ['more live bytes than bytes', { ...SEGMENT, image: { ...SEGMENT.image, liveBytes: 1025 } }, /1025 live bytes/],
   ['more bits than spans', { ...SEGMENT, image: { ...SEGMENT.image, touched: new Uint8Array(9) } }, /9 bytes of bits/],
   ['half a word', { ...SEGMENT, image: { ...SEGMENT.image, bytes: new Uint8Array(1026) } }, /segment of 1026 bytes/],
-  ['a time that is none', { ...SEGMENT, image: { ...SEGMENT.image, soonestExpiryMs: NaN } }, /soonest expiry/],
+  ['an invalid time', { ...SEGMENT, image: { ...SEGMENT.image, soonestExpiryMs: NaN } }, /soonest expiry/],
   ['an open segment as a sealed one', { ...SEGMENT, image: { ...SEGMENT.image, state: 'open' } }, /an open segment/],
   [
     'a segment above the largest',

@@ -15,7 +15,7 @@ import { SegmentLayout } from '../../../../src/core/store/segments/layout.js';
 import { unlimitedMemory } from '../../../support/unlimited-memory.js';
 import { type Effect, recordingPort } from '../recording-port.js';
 
-/** So small that a few hundred writes seal, clean and release. */
+/** The segments are so small that a few hundred writes seal, clean and release some. */
 export const LAYOUT = new SegmentLayout([{ count: 0xffff, bytes: 4096 }]);
 const MAX_KEY_BYTES = 100;
 /** While memory is unreliable, one in this many checks finds none free. */
@@ -69,7 +69,7 @@ export class GroupNodes {
   /** @param shardPosition from 0 */
   at(shardPosition: number): GroupNode {
     const node = this.all[shardPosition];
-    assert(node !== undefined, 'a node has a place');
+    assert(node !== undefined, 'a node has a position');
     return node;
   }
 
@@ -87,7 +87,7 @@ export class GroupNodes {
 
   /** Starts a new incarnation of a node that is down. */
   start(node: GroupNode): void {
-    assert(node.self === undefined, 'one life at a time');
+    assert(node.self === undefined, 'one incarnation at a time');
     node.self = { nodeId: node.nodeId, incarnation: ++this.incarnations as Incarnation };
     node.mapIndex = 0;
   }

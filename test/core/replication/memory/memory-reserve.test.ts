@@ -73,10 +73,10 @@ describe('the memory of a node', () => {
     const memory = memoryOf('noeviction');
     const before = memory.reserveBytes;
     const free = memory.freeBytes;
-    memory.onPlaces({ data: 4, parity: 3 });
+    memory.onPositions({ data: 4, parity: 3 });
     expect(memory.reserveBytes - before).toBe((4 * 2.5 + 2) * UNIT);
     expect(free - memory.freeBytes).toBe((4 * 2.5 + 2) * UNIT);
-    memory.onPlaces({ data: 3, parity: 2 });
+    memory.onPositions({ data: 3, parity: 2 });
     expect(memory.reserveBytes).toBe(before);
   });
 

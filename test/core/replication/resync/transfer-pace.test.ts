@@ -18,7 +18,7 @@ describe('transfer pacing', () => {
           nowMs += pauseMs;
           if (!flow.mayCut(nowMs)) continue;
           flow.onCut(bytes);
-          flow.onTaken(bytes, nowMs, nowMs);
+          flow.onAcknowledged(bytes, nowMs, nowMs);
           cuts.push({ atMs: nowMs, bytes });
         }
         cuts.forEach((first, i) => {
@@ -39,7 +39,7 @@ describe('transfer pacing', () => {
     for (let nowMs = 0; nowMs < 10_000; nowMs += 10) {
       while (flow.mayCut(nowMs)) {
         flow.onCut(SEGMENT_BYTES);
-        flow.onTaken(SEGMENT_BYTES, nowMs, nowMs);
+        flow.onAcknowledged(SEGMENT_BYTES, nowMs, nowMs);
         sent += SEGMENT_BYTES;
       }
     }
@@ -54,7 +54,7 @@ describe('transfer pacing', () => {
       for (const flow of flows) {
         while (flow.mayCut(nowMs)) {
           flow.onCut(SEGMENT_BYTES);
-          flow.onTaken(SEGMENT_BYTES, nowMs, nowMs);
+          flow.onAcknowledged(SEGMENT_BYTES, nowMs, nowMs);
           cut++;
         }
       }
@@ -74,7 +74,7 @@ describe('transfer pacing', () => {
         pace.onTick({ lateMs: 5, isServing: true }, nowMs);
         while (flow.mayCut(nowMs)) {
           flow.onCut(SEGMENT_BYTES);
-          flow.onTaken(SEGMENT_BYTES, nowMs, nowMs);
+          flow.onAcknowledged(SEGMENT_BYTES, nowMs, nowMs);
           sent += SEGMENT_BYTES;
         }
       }
@@ -98,7 +98,7 @@ describe('transfer pacing', () => {
     while (first.mayCut(0)) first.onCut(SEGMENT_BYTES);
     expect(second.mayCut(0)).toBe(false);
     expect(other.mayCut(0)).toBe(true);
-    first.onTaken(SEGMENT_BYTES, 0, 1);
+    first.onAcknowledged(SEGMENT_BYTES, 0, 1);
     expect(second.mayCut(1)).toBe(true);
   });
 

@@ -10,7 +10,7 @@ function roundTrips(window: TransferWindow, count: number, tookMs: number, fromM
   for (let i = 0; i < count; i++) {
     let sent = 0;
     for (; window.hasSpace; sent++) window.onCut(SEGMENT_BYTES);
-    for (; sent > 0; sent--) window.onTaken(SEGMENT_BYTES, nowMs, nowMs + tookMs);
+    for (; sent > 0; sent--) window.onAcknowledged(SEGMENT_BYTES, nowMs, nowMs + tookMs);
     nowMs += tookMs;
   }
   return nowMs;
@@ -66,7 +66,7 @@ test('with a long round trip, enough is in flight to keep the link busy without 
     // The learner acknowledges them one after another.
     nowMs += SEGMENT_BYTES / bytesPerMs;
     const sentAtMs = inProgress.shift() ?? nowMs;
-    window.onTaken(SEGMENT_BYTES, sentAtMs, nowMs);
+    window.onAcknowledged(SEGMENT_BYTES, sentAtMs, nowMs);
     waits.push(nowMs - sentAtMs);
   }
   const settled = waits.slice(100);

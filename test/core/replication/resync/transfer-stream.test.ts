@@ -29,7 +29,7 @@ class Flow implements StreamFlow {
     this.inProgress++;
   }
 
-  onTaken(_bytes: number, sentAtMs: number): void {
+  onAcknowledged(_bytes: number, sentAtMs: number): void {
     this.inProgress--;
     this.sentAtMs.push(sentAtMs);
   }
@@ -114,7 +114,7 @@ test('a probe whose reply is lost is repeated, although all segments in flight h
   stream.takeReady(0, 1, NOW_MS);
   stream.cut(store, 0, true, NOW_MS + 300);
   expect(types(stream, NOW_MS + 300)).toEqual(['transfer-verify']);
-  for (const number of sealed.slice(0, WINDOW)) stream.onTaken(taken(number), NOW_MS + 310);
+  for (const number of sealed.slice(0, WINDOW)) stream.onAcknowledged(taken(number), NOW_MS + 310);
   stream.cut(store, 0, true, NOW_MS + 600);
   expect(types(stream, NOW_MS + 600)).toEqual(['transfer-verify']);
 });
@@ -123,7 +123,7 @@ test('the latency of a segment counts from when it is sent, not from when it was
   const { store, stream, flow, sealed } = begun();
   stream.cut(store, 0, true, NOW_MS);
   stream.takeReady(0, 1, NOW_MS + 500);
-  stream.onTaken(taken(sealed[0] ?? 0), NOW_MS + 510);
+  stream.onAcknowledged(taken(sealed[0] ?? 0), NOW_MS + 510);
   expect(flow.sentAtMs).toEqual([NOW_MS + 500]);
 });
 

@@ -5,7 +5,7 @@ import { Prng } from '../../../../src/base/prng.js';
 import { pagedBucketOf } from '../../../../src/core/store/collections/bucket-tables.js';
 import { type Field, fieldsIn } from '../../../../src/core/store/collections/fields.js';
 import { pageIn } from '../../../../src/core/store/collections/hash-answers.js';
-import { NO_CAP } from '../../../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT } from '../../../../src/core/store/reclaim/memory-cap.js';
 import { recordsNeeded } from '../../../../src/core/store/records-needed.js';
 import { ALWAYS, type FieldQuery, type HashChange, type KeyWrite } from '../../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
@@ -13,7 +13,7 @@ import { segmentOf } from '../../../../src/core/store/segments/layout.js';
 import { runs } from '../../../support/effort.js';
 import { leftoversIn } from '../../../support/leftovers.js';
 
-const OLD_RULES = { ...NO_CAP, knowsCollections: true } as const;
+const OLD_RULES = { ...NO_LIMIT, knowsCollections: true } as const;
 const NEW_RULES = { ...OLD_RULES, hasSmallRecords: true } as const;
 const NEWEST_RULES = { ...NEW_RULES, hasLargeElements: true } as const;
 
@@ -124,7 +124,7 @@ test.each(['whole', 'degraded'])('a %s collection keeps its fields in every layo
 });
 
 test.each([NEW_RULES, NEWEST_RULES])(
-  'a store that is restored from a snapshot goes on writing the same records: %#',
+  'a store that is restored from a snapshot keeps writing the same records: %#',
   (rules) => {
     const [collection, prng] = [new Collection(), new Prng(1)];
     const [{ store }, copy] = [collection, new SegmentKvStore()];

@@ -89,7 +89,7 @@ test.each([4, 60, 1_500])(
     expect(scene.store.read({ type: 'inspect', key }, scene.nowMs)).toMatchObject({
       valueBytes: encodeFields(fields).length,
     });
-    expect(scene.store.upkeepDueMs).toBe(Infinity);
+    expect(scene.store.maintenanceDueMs).toBe(Infinity);
   },
 );
 

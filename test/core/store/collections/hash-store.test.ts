@@ -5,7 +5,7 @@
 import fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { pageIn, valuesIn } from '../../../../src/core/store/collections/hash-answers.js';
-import { NO_CAP } from '../../../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT } from '../../../../src/core/store/reclaim/memory-cap.js';
 import { ALWAYS, type HashChange, type FieldQuery, type KeyRequest } from '../../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import { bytes } from '../store-fixture.js';
@@ -154,7 +154,7 @@ describe('a hash with the buckets of an earlier cluster version', () => {
   const many = Array.from({ length: 2_000 }, (_, i) => overwriting(i));
   beforeEach(() => {
     fill(0, 10_000);
-    store.setMemoryRules({ ...NO_CAP, knowsCollections: true, hasSmallRecords: true });
+    store.setMemoryRules({ ...NO_LIMIT, knowsCollections: true, hasSmallRecords: true });
   });
 
   test('gets small buckets as it is written to', () => {

@@ -5,7 +5,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { fieldsIn } from '../../../../src/core/store/collections/fields.js';
 import { valuesIn } from '../../../../src/core/store/collections/hash-answers.js';
-import { type MemoryRules, NO_CAP } from '../../../../src/core/store/reclaim/memory-cap.js';
+import { type MemoryRules, NO_LIMIT } from '../../../../src/core/store/reclaim/memory-cap.js';
 import { ALWAYS, FOREVER, type HashChange, type WriteRequest } from '../../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import { SegmentLayout } from '../../../../src/core/store/segments/layout.js';
@@ -13,7 +13,7 @@ import { leftoversIn } from '../../../support/leftovers.js';
 import { bytes } from '../store-fixture.js';
 
 let store: SegmentKvStore;
-const rule = (rules: MemoryRules = NO_CAP): void => store.setMemoryRules({ ...rules, knowsCollections: true });
+const rule = (rules: MemoryRules = NO_LIMIT): void => store.setMemoryRules({ ...rules, knowsCollections: true });
 beforeEach(() => {
   store = new SegmentKvStore();
   rule();
@@ -59,7 +59,7 @@ function rightFields(key: string): number {
 const records = (): number => store.segmentStore.partition.index.size;
 
 function settle(): void {
-  while (store.upkeepDueMs <= store.timeMs) store.advanceTime(store.timeMs);
+  while (store.maintenanceDueMs <= store.timeMs) store.advanceTime(store.timeMs);
   expect(leftoversIn(store.segmentStore)).toBeUndefined();
 }
 

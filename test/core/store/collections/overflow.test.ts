@@ -5,12 +5,12 @@ import { pageIn, valuesIn } from '../../../../src/core/store/collections/hash-an
 import { editHash } from '../../../../src/core/store/collections/hash-edits.js';
 import { OVERFLOW_NUMBERS } from '../../../../src/core/store/collections/overflow.js';
 import { StoredHash } from '../../../../src/core/store/collections/stored-hash.js';
-import { NO_CAP } from '../../../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT } from '../../../../src/core/store/reclaim/memory-cap.js';
 import { ALWAYS, type FieldQuery, type WriteReply } from '../../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import { leftoversIn } from '../../../support/leftovers.js';
 
-const OLD_RULES = { ...NO_CAP, knowsCollections: true, hasSmallRecords: true } as const;
+const OLD_RULES = { ...NO_LIMIT, knowsCollections: true, hasSmallRecords: true } as const;
 const RULES = { ...OLD_RULES, hasLargeElements: true } as const;
 const key = fromLatin1('key');
 const large = (end: string, bytes = 100_000): string => end.padStart(bytes, '.');

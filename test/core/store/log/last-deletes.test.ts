@@ -9,7 +9,7 @@ function deletesOf(keys: readonly string[]): LastDeletes {
   return new LastDeletes(withLastDeletes(keys.map(deletion)).lastDeletes ?? new Uint8Array());
 }
 
-test('only plain deletes at the end are taken out', () => {
+test('only plain deletes at the end are extracted', () => {
   const others: KeyRequest[] = [deletion('a'), { ...deletion('b'), returnOld: true }];
   expect(withLastDeletes(others)).toEqual({ requests: others });
   expect(withLastDeletes([...others, deletion('c')])).toEqual({

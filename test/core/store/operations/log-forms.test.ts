@@ -50,7 +50,7 @@ test.each<[string, WriteRequest, string]>([
   ['append', { type: 'append', key, value }, '050161026263'],
   ['overwrite', { type: 'overwrite', key, offset: 3, value }, '0d016103026263'],
   ['flush', { type: 'flush' }, '06'],
-  ['flush of a database, from a place on', { type: 'flush', database: 3, fromTag: -5 }, '1e03fbffffff'],
+  ['flush of a database, from a cursor on', { type: 'flush', database: 3, fromTag: -5 }, '1e03fbffffff'],
   [
     'transaction',
     { type: 'transaction', key, unchanged: [seen], requests: [{ type: 'inspect', key }] },

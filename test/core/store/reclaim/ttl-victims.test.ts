@@ -25,7 +25,7 @@ test.each([
   ['volatile-lru', false, 4],
 ] as const)('%s keeps its number in snapshots', (policy, keepsLarge, number) => {
   const [store, restored] = [smallStore(), smallStore()];
-  store.setCap(1e6, policy, keepsLarge);
+  store.setLimit(1e6, policy, keepsLarge);
   expect(decisionStateOf(store)[2]).toBe(number);
   restoreDecisionState(restored, decisionStateOf(store));
   expect([restored.cap.policy, restored.cap.keepsLarge]).toEqual([policy, keepsLarge]);
@@ -42,7 +42,7 @@ test('a segment that stays due only for expiring fields is fetched for eviction 
   if (due === undefined || other === undefined) expect.fail('two segments are sealed');
   const content = due.bytes.slice(0, due.length);
   for (const { number } of [due, other]) store.partition.dropBytes(number);
-  store.setCap(Infinity, 'ttl');
+  store.setLimit(Infinity, 'ttl');
   expect(store.evictor.wantedElsewhere(false)).toBe(due.number);
   store.partition.restoreBytes(due.number, content);
   expect(store.evictor.evictFrom(due.number)).toBe(0);

@@ -97,7 +97,7 @@ test('patched appends stay in force across a snapshot', () => {
   expect(restored.cap).toMatchObject({ hasSmallRecords: true, hasLargeElements: true, patchesAppends: true });
 });
 
-test('appends stay within their cost, and start anew when their string is evicted', () => {
+test('appends stay within their cost, and start over when their string is evicted', () => {
   const [store, keys] = setUp({ maxBytes: 200_000, policy: 'lru' });
   store.cap.patchesAppends = true;
   let model: Uint8Array = EMPTY_BYTES;

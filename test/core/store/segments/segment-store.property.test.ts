@@ -109,7 +109,7 @@ class Play {
         this.model.tick(this.nowMs);
         break;
       case 'cap':
-        this.store.setCap(each.maxBytes, this.store.cap.policy);
+        this.store.setLimit(each.maxBytes, this.store.cap.policy);
         break;
     }
   }
@@ -228,9 +228,9 @@ function auditStore(store: SegmentStore): void {
   expect(partition.table.chargedBytes).toBe(charged);
   expect(partition.headless.count).toBe(0);
   expect(store.values.expiringBytes).toBe(countExpiring(store));
-  const isThere = (name: Uint8Array): boolean =>
+  const exists = (name: Uint8Array): boolean =>
     partition.find(partition.hash.keyTag(name, 0, name.length), name, 0, name.length) !== 0;
-  expect(store.values.keyCount).toBe(KEYS.filter(isThere).length);
+  expect(store.values.keyCount).toBe(KEYS.filter(exists).length);
 }
 
 /** Bytes of all values with an expiry, fragments included. */
@@ -280,8 +280,11 @@ describe('the segment store answers like a Map', () => {
   });
 
   it('while the memory limit changes', () => {
-    const capStep = fc.record({ type: fc.constant('cap' as const), maxBytes: fc.integer({ min: 1000, max: 200_000 }) });
-    const mixed = fc.array(fc.oneof({ weight: 15, arbitrary: step }, capStep), {
+    const limitStep = fc.record({
+      type: fc.constant('cap' as const),
+      maxBytes: fc.integer({ min: 1000, max: 200_000 }),
+    });
+    const mixed = fc.array(fc.oneof({ weight: 15, arbitrary: step }, limitStep), {
       minLength: 50,
       maxLength: 250,
       size: 'max',

@@ -155,7 +155,7 @@ describe('the memory limit', () => {
   it('with noeviction, lowered below the used memory, refuses growth and still serves reads, deletes and smaller values', () => {
     const store = smallStore({ maxBytes: 500_000 });
     for (let i = 0; i < 300; i++) store.set(bytes(`key-${i}`), patterned(1000, i), i, 0);
-    store.setCap(100_000, 'noeviction');
+    store.setLimit(100_000, 'noeviction');
     expect(() => store.set(bytes('new'), patterned(10, 1), 1000, 0)).toThrow(full);
     expect(() => store.set(bytes('key-1'), patterned(1500, 1), 1001, 0)).toThrow(full);
     expect(valueOf(store, bytes('key-1'))).toEqual(patterned(1000, 1));
@@ -168,7 +168,7 @@ describe('the memory limit', () => {
   it('with lru, lowered below the used memory, is reached in small steps', () => {
     const store = standardStore({ maxBytes: 40 * MIB, policy: 'lru' });
     for (let i = 0; i < 30_000; i++) store.set(bytes(`key-${i}`), patterned(1000, 1), i, 0);
-    store.setCap(8 * MIB, 'lru');
+    store.setLimit(8 * MIB, 'lru');
     let entries = store.partition.index.size;
     let largestStep = 0;
     for (let i = 0; i < 3000; i++) {
@@ -208,7 +208,7 @@ describe('the memory limit', () => {
 
   it('with lru keeps a hash that is read repeatedly, although it fills many segments', () => {
     const store = standardStore();
-    store.setCap(4 * MIB, 'lru', true);
+    store.setLimit(4 * MIB, 'lru', true);
     const hash = bytes('hash');
     const value = patterned(100, 1);
     for (let i = 0; i < 10_000; i++) {

@@ -183,7 +183,7 @@ describe('a snapshot', () => {
 
 function flip(frames: Uint8Array[], at: number): Uint8Array[] {
   const frame = frames[at];
-  if (frame === undefined) throw new Error('the frame to spoil is there');
+  if (frame === undefined) throw new Error('the frame to corrupt exists');
   const byte = frame.length >> 1;
   frame[byte] = (frame[byte] ?? 0) ^ 4;
   return frames;

@@ -31,7 +31,7 @@ function set(key: string, lifetime = FOREVER, bytes = 1): void {
 test('a write checks the table once, and not at all while it is empty', () => {
   const looked = vi.spyOn(watch, 'onChanged');
   set('a');
-  const watcher = { takers: 0, onChanged: vi.fn() };
+  const watcher = { consumers: 0, onChanged: vi.fn() };
   const forget = watch.watch(Buffer.from('a'), watcher);
   set('a');
   set('b');

@@ -24,7 +24,7 @@ test.each<JoinAnswer>([
   { type: 'admitted', raftId: 4 as RaftId, clusterId: CLUSTER, founders: [1, 2, 3] },
   { type: 'ask-leader', controlAddress: '10.0.0.1:7201' },
   { type: 'ask-leader', controlAddress: undefined },
-])('an answer to a join request arrives as it left: $type', (answer) => {
+])('an answer to a join request round-trips: $type', (answer) => {
   expect(readJoinAnswer(writeJoinAnswer(answer))).toEqual(answer);
 });
 

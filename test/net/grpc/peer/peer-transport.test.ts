@@ -54,7 +54,7 @@ class Peer implements PeerHandler {
   }
 
   private newServer(): PeerServer {
-    return new PeerServer(NULL_LOGGER, (greeted) => this.transport.onGreeted(greeted));
+    return new PeerServer(NULL_LOGGER, (identified) => this.transport.onHandshake(identified));
   }
 
   stopListening(): Promise<void> {
@@ -121,7 +121,7 @@ const append = (data: Uint8Array): PeerMessage => {
   return { type: 'append', to: 2, from: 1, term: 1, prevIndex: 0, prevTerm: 0, commit: 0, entries };
 };
 const connected = (peer: Peer): Promise<void> =>
-  waitFor('the connection stands', () => peer.transport.connected().has(2));
+  waitFor('the connection is open', () => peer.transport.connected().has(2));
 
 async function connectedPair(): Promise<{ one: Peer; two: Peer; address: PeerAddress }> {
   const [one, two] = [new Peer(1), new Peer(2)];
@@ -212,7 +212,7 @@ describe.each([
   };
 
   test.each([1, 2])(
-    'in cluster version %i heartbeats and answers arrive whole, with the one who sent them',
+    'in cluster version %i heartbeats and replies arrive intact, with their sender',
     async (version) => {
       const { one, two } = await connectedPair();
       one.clusterVersion = version;
@@ -241,7 +241,7 @@ describe.each([
     },
   );
 
-  test('discovery messages arrive whole', async () => {
+  test('discovery messages arrive intact', async () => {
     const { one, two } = await connectedPair();
     one.clusterVersion = 2;
     const directory = { ...directoryOf('n1 n2 n2', [3]), usedNames: [2] };
@@ -312,7 +312,7 @@ describe.each([
   });
 
   /** Returns two peers and their addresses. The first has failed to connect, and its backoff outlasts the test. */
-  async function patient(): Promise<{ one: Peer; two: Peer; here: string; there: string }> {
+  async function connectedPeers(): Promise<{ one: Peer; two: Peer; here: string; there: string }> {
     const [one, two] = [new Peer(1, { firstPauseMs: 3_600_000, longestPauseMs: 3_600_000 }), new Peer(2)];
     const [{ controlAddress: here }, address] = [await one.listen(), await two.listen()];
     await two.stopListening();
@@ -322,14 +322,14 @@ describe.each([
   }
 
   test('a peer that sends a handshake is dialled immediately, whatever the backoff', async () => {
-    const { one, two, here, there } = await patient();
+    const { one, two, here, there } = await connectedPeers();
     await two.listen(there);
     await two.transport.hello(here, 5_000);
     await connected(one);
   });
 
   test('the handshakes of one incarnation cut only one backoff short', async () => {
-    const { one, two, here } = await patient();
+    const { one, two, here } = await connectedPeers();
     for (let i = 0; i < 5; i++) await two.transport.hello(here, 5_000);
     await waitFor('another attempt has failed', () => one.unreachable.length >= 2);
     for (let i = 0; i < 5; i++) await two.transport.hello(here, 5_000);
@@ -337,7 +337,7 @@ describe.each([
   });
 
   test('a refused handshake does not cut the backoff short', async () => {
-    const { one, two, here, there } = await patient();
+    const { one, two, here, there } = await connectedPeers();
     one.refuses = new DcacheError('NOT_A_MEMBER', 'n2 was removed');
     await two.listen(there);
     await expect(two.transport.hello(here, 5_000)).rejects.toMatchObject({ code: 'NOT_A_MEMBER' });

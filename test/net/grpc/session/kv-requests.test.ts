@@ -11,7 +11,7 @@ import { someReply, someRequest } from '../../../support/request-arbitraries.js'
 
 const ENVELOPE = { id: 1, timeoutMs: 0, forwarded: false, valueBytes: 0 };
 
-test('a request of any kind arrives as it left', () => {
+test('a request of any kind round-trips', () => {
   fc.assert(
     fc.property(someRequest, (request) => {
       const bytes = KvRequest.encode({ ...ENVELOPE, request: writeRequest(request) }).finish();
@@ -20,7 +20,7 @@ test('a request of any kind arrives as it left', () => {
   );
 });
 
-test.each(['count', 'flush'] as const)('a %s of one partition arrives as it left, of partition 0 as well', (type) => {
+test.each(['count', 'flush'] as const)('a %s of one partition round-trips, also for partition 0', (type) => {
   for (const partition of [0, 24]) {
     const bytes = KvRequest.encode({ ...ENVELOPE, request: writeRequest({ type, partition }) }).finish();
     expect(readRequest(KvRequest.decode(bytes).request)).toEqual({ type, partition });
@@ -33,7 +33,7 @@ test('a page of one partition is asked for with the cursor of its store', () => 
   expect(readRequest(KvRequest.decode(bytes).request)).toEqual({ type: 'scan', ...page });
 });
 
-test('a reply of any kind arrives as it left', () => {
+test('a reply of any kind round-trips', () => {
   fc.assert(
     fc.property(someReply, (reply) => {
       const bytes = KvReply.encode({ id: 1, valueBytes: 0, reply: writeReply(reply) }).finish();
@@ -42,7 +42,7 @@ test('a reply of any kind arrives as it left', () => {
   );
 });
 
-test.each(ERROR_CODES)('an error %s arrives as it left', (code) => {
+test.each(ERROR_CODES)('an error %s round-trips', (code) => {
   const bytes = KvReply.encode({ id: 1, valueBytes: 0, reply: writeError(new DcacheError(code, 'why')) }).finish();
   const attempt = (): unknown => readReply(KvReply.decode(bytes).reply);
   expect(attempt).toThrow(expect.objectContaining({ name: 'DcacheError', code, message: 'why' }));

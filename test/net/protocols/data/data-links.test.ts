@@ -13,7 +13,7 @@ import { append, closeAll, FAST, LinkPeer, linkSelf, nodeId } from './link-peer.
 afterEach(closeAll);
 
 /** With this delay, a link does not reconnect during a test. */
-const PATIENT = { ...FAST, firstPauseMs: 600_000, longestPauseMs: 600_000 };
+const SLOW_TIMEOUTS = { ...FAST, firstPauseMs: 600_000, longestPauseMs: 600_000 };
 
 function failedAttempts({ logger }: LinkPeer): number {
   return logger.records.filter(({ message }) => message === 'data link cannot be established').length;
@@ -24,7 +24,7 @@ async function linkedPair(timings = FAST): Promise<{ a: LinkPeer; b: LinkPeer }>
   const a = await LinkPeer.open(linkSelf('n1', 11));
   const b = await LinkPeer.open(linkSelf('n2', 22), timings);
   b.links.setPeers([a.address]);
-  await waitFor('n2 hears n1', () => b.events.length > 0);
+  await waitFor('n2 receives from n1', () => b.events.length > 0);
   return { a, b };
 }
 
@@ -103,7 +103,7 @@ test('fast input leaves time in every event-loop iteration for other work', asyn
 test('both directions between two nodes are connections of their own', async () => {
   const { a, b } = await linkedPair();
   a.links.setPeers([b.address]);
-  await waitFor('n1 hears n2', () => b.links.connectedTo(a.self.nodeId) === 11);
+  await waitFor('n1 receives from n2', () => b.links.connectedTo(a.self.nodeId) === 11);
   a.links.send(b.self.nodeId, append(1));
   b.links.send(a.self.nodeId, append(2));
   await waitFor('both have arrived', () => a.received.length + b.received.length === 2);
@@ -119,7 +119,7 @@ test('a peer that restarts is reached again under its new incarnation', async ()
   a.links.send(id, append(1));
   const reborn = await LinkPeer.open(linkSelf('n2', 23));
   reborn.links.setPeers([a.address]);
-  await waitFor('it hears n1', () => a.links.connectedTo(id) === 23);
+  await waitFor('it receives from n1', () => a.links.connectedTo(id) === 23);
   a.links.send(id, append(2));
   await waitFor('the message has arrived', () => reborn.received.length > 0);
   expect(a.events).toEqual(['connected n2/22', 'disconnected n2/22', 'connected n2/23']);
@@ -128,13 +128,13 @@ test('a peer that restarts is reached again under its new incarnation', async ()
 
 test('a peer that connects is dialled immediately, whatever the backoff', async () => {
   const [port = 0] = await freePorts(1);
-  const a = await LinkPeer.open(linkSelf('n1', 11), PATIENT);
+  const a = await LinkPeer.open(linkSelf('n1', 11), SLOW_TIMEOUTS);
   const address = `127.0.0.1:${port}`;
   a.links.setPeers([{ nodeId: nodeId('n2'), dataAddress: address }]);
   await waitFor('the attempt has failed', () => failedAttempts(a) === 1);
   const b = await LinkPeer.open(linkSelf('n2', 22), FAST, address);
   b.links.setPeers([a.address]);
-  await waitFor('n1 hears n2', () => b.links.connectedTo(a.self.nodeId) === 11);
+  await waitFor('n1 receives from n2', () => b.links.connectedTo(a.self.nodeId) === 11);
 });
 
 test('a backoff is cut short once per incarnation, so that failing ends do not trigger each other', async () => {
@@ -144,14 +144,14 @@ test('a backoff is cut short once per incarnation, so that failing ends do not t
   onTestFinished(() => dial.mockRestore());
   const attempts = (): number =>
     dial.mock.calls.filter(([{ introduction }]) => introduction.address === `127.0.0.1:${dead}`).length;
-  const a = await LinkPeer.open(linkSelf('n1', 11), PATIENT);
+  const a = await LinkPeer.open(linkSelf('n1', 11), SLOW_TIMEOUTS);
   a.links.setPeers([{ nodeId: nodeId('n2'), dataAddress: `127.0.0.1:${dead}` }]);
   await waitFor('the first attempt has failed', () => failedAttempts(a) === 1);
   const handshake = async (generation: number): Promise<void> => {
     const before = a.events.length;
     const b = await LinkPeer.open(linkSelf('n2', generation));
     b.links.setPeers([a.address]);
-    await waitFor('n2 has greeted', () => a.events.length > before);
+    await waitFor('n2 has sent its handshake', () => a.events.length > before);
     await b.links.close();
     await waitFor('n2 is gone', () => a.events.length > before + 1);
   };
@@ -170,12 +170,12 @@ test('the reconnection of a restarted peer is reported, like its disconnection',
   await a.links.close();
   await waitFor('the loss is noticed', () => b.events.length === 2);
   await LinkPeer.open(linkSelf('n1', 12), FAST, dataAddress);
-  await waitFor('the new life is there', () => b.events.length === 3);
+  await waitFor('the new incarnation is connected', () => b.events.length === 3);
   expect(b.events).toEqual(['incoming n1/11', 'incoming n1/11', 'incoming n1/12']);
 });
 
 test('a second connection of a node replaces the first', async () => {
-  const { a, b } = await linkedPair(PATIENT);
+  const { a, b } = await linkedPair(SLOW_TIMEOUTS);
   const twin = await LinkPeer.open(linkSelf('n2', 23));
   a.links.send(b.self.nodeId, append(1));
   await waitFor('the message has arrived', () => b.received.length === 1);
@@ -192,10 +192,10 @@ test('a peer that is not wanted any more is disconnected either way, others are 
   c.links.setPeers([a.address]);
   a.links.setPeers([b.address, c.address]);
   const received = (): boolean => [b, c].every(({ links }) => links.connectedTo(a.self.nodeId) === 11);
-  await waitFor('all hear each other', () => received() && a.links.connectedTo(c.self.nodeId) === 33);
+  await waitFor('all are connected', () => received() && a.links.connectedTo(c.self.nodeId) === 33);
   a.links.setPeers([c.address]);
   expect(a.links.connectedTo(b.self.nodeId)).toBeUndefined();
-  await waitFor('the end is told', () => a.events.includes('disconnected n2/22'));
+  await waitFor('the close is reported', () => a.events.includes('disconnected n2/22'));
   await waitFor('n2 notices', () => b.events.includes('disconnected n1/11'));
   expect(a.links.connectedTo(c.self.nodeId)).toBe(33);
   expect(c.events).toEqual(expect.arrayContaining(['connected n1/11', 'incoming n1/11']));
@@ -206,7 +206,7 @@ test('a peer is reached at its new address', async () => {
   const { b } = await linkedPair();
   const moved = await LinkPeer.open(linkSelf('n1', 12));
   b.links.setPeers([moved.address]);
-  await waitFor('n2 hears it', () => b.events.length === 3);
+  await waitFor('n2 receives it', () => b.events.length === 3);
   expect(b.events).toEqual(['incoming n1/11', 'incoming n1/11', 'incoming n1/12']);
 });
 
@@ -217,7 +217,7 @@ test('what is sent without a connection is dropped', async () => {
   expect(a.links.backlogBytes(stranger)).toBe(0);
   a.links.setPeers([b.address]);
   b.links.send(a.self.nodeId, append(1));
-  await waitFor('n1 hears n2', () => b.links.connectedTo(a.self.nodeId) !== undefined);
+  await waitFor('n1 receives from n2', () => b.links.connectedTo(a.self.nodeId) !== undefined);
   b.links.send(a.self.nodeId, append(2));
   await waitFor('a message has arrived', () => a.received.length > 0);
   expect(a.indexes).toEqual([2]);

@@ -42,26 +42,26 @@ class FakeSender {
   /** The next connection. */
   async next(): Promise<HandEnd> {
     const at = this.used++;
-    await waitFor('n1 has greeted', () => this.server.ends[at]?.types.includes('greeting') === true);
+    await waitFor('n1 has sent its handshake', () => this.server.ends[at]?.types.includes('greeting') === true);
     return this.server.ends[at] ?? HandEnd.dial(this.server.peer('n2'));
   }
 }
 
 /** Returns a fake peer that receives from n1, after its handshake. */
-async function greeted(a: LinkPeer): Promise<HandEnd> {
+async function identified(a: LinkPeer): Promise<HandEnd> {
   const end = HandEnd.dial(a.address);
   end.socket.write(handshakeFrame(linkSelf('n2', 22), N1));
-  await waitFor('it is greeted back', () => end.types.includes('greeting'));
+  await waitFor('its handshake is answered', () => end.types.includes('greeting'));
   return end;
 }
 
 describe('wrong bytes', () => {
   test.each<[string, Uint8Array | string, string]>([
     ['of a port scanner', 'GET / HTTP/1.1\r\nHost: localhost\r\n\r\n', 'garbage'],
-    ['of a frame larger than a greeting', frameOf(append(1, new Uint8Array(5_000))), 'oversize'],
-    ['of messages without a greeting', frameOf(append(1)), 'malformed'],
+    ['of a frame larger than a handshake', frameOf(append(1, new Uint8Array(5_000))), 'oversize'],
+    ['of messages without a handshake', frameOf(append(1)), 'malformed'],
     ['with a flipped bit', withFlippedBit(handshakeFrame(linkSelf('n2'), N1), 300), 'checksum'],
-  ])('%s instead of a greeting end the connection', async (_, bytes, reason) => {
+  ])('%s instead of a handshake close the connection', async (_, bytes, reason) => {
     const a = await LinkPeer.open(linkSelf('n1'));
     const end = HandEnd.dial(a.address);
     end.socket.write(bytes);
@@ -83,7 +83,7 @@ describe('wrong bytes', () => {
     expect(a.received).toEqual([]);
   });
 
-  test('frames before the wrong one count, and the peer is heard again', async () => {
+  test('frames before the corrupt one count, and the peer reconnects', async () => {
     const a = await LinkPeer.open(linkSelf('n1'));
     const nodeIdentity = await FakeSender.open(a);
     const end = await nodeIdentity.next();
@@ -104,7 +104,7 @@ describe('wrong bytes', () => {
     ]);
   });
 
-  test('a second greeting, and a frame whose messages cannot be read, are faults', async () => {
+  test('a second handshake, and a frame whose messages cannot be read, are faults', async () => {
     const a = await LinkPeer.open(linkSelf('n1'));
     const nodeIdentity = await FakeSender.open(a);
     for (const frame of [handshakeFrame(linkSelf('n2', 22), N1), emptyFrame('messages')]) {
@@ -118,7 +118,7 @@ describe('wrong bytes', () => {
   test('the receiving end sends nothing but its handshake', async () => {
     const a = await LinkPeer.open(linkSelf('n1'));
     for (const frame of [handshakeFrame(linkSelf('n2', 22), N1), frameOf(append(1))]) {
-      const end = await greeted(a);
+      const end = await identified(a);
       end.socket.write(frame);
       await waitFor('the connection ends', () => end.closed);
     }
@@ -142,7 +142,7 @@ describe('silence', () => {
   const QUICK = { ...FAST, keepaliveMs: 10 };
 
   test('an unknown peer that sends nothing is disconnected', async () => {
-    const a = await LinkPeer.open(linkSelf('n1'), { ...QUICK, greetingMs: 60 });
+    const a = await LinkPeer.open(linkSelf('n1'), { ...QUICK, handshakeMs: 60 });
     const end = HandEnd.dial(a.address);
     await waitFor('the connection ends', () => end.closed);
     expect(a.counted('dataLinkFaults')).toEqual({ silent: 1 });
@@ -150,7 +150,7 @@ describe('silence', () => {
 
   test('a peer that sends no pings is disconnected by the sending end', async () => {
     const a = await LinkPeer.open(linkSelf('n1'), QUICK);
-    const end = await greeted(a);
+    const end = await identified(a);
     await waitFor('the connection ends', () => end.closed);
     expect(a.events).toEqual(['connected n2/22', 'disconnected n2/22']);
   });
@@ -158,7 +158,7 @@ describe('silence', () => {
   test('a peer that answers no pings is disconnected by the receiving end', async () => {
     const a = await LinkPeer.open(linkSelf('n1'), QUICK);
     const end = await (await FakeSender.open(a)).next();
-    await waitFor('it is given up', () => a.events.length >= 2);
+    await waitFor('it is closed', () => a.events.length >= 2);
     expect(a.events.slice(0, 2)).toEqual(['incoming n2/22', 'incoming n2/22']);
     expect(end.types.slice(0, 2)).toEqual(['greeting', 'ping']);
     expect(a.counted('dataLinkFaults')['silent']).toBeGreaterThanOrEqual(1);
@@ -168,7 +168,7 @@ describe('silence', () => {
     const a = await LinkPeer.open(linkSelf('n1'), FAST);
     const nodeIdentity = await FakeSender.open(a);
     await nodeIdentity.next();
-    await greeted(a);
+    await identified(a);
     await waitFor('both directions are connected', () => a.events.length >= 2);
     await waitFor('a keepalive is overdue', () => !a.links.isResponsive(N2));
     expect(a.counted('dataLinkFaults')).toEqual({});
@@ -188,17 +188,17 @@ describe('silence', () => {
     const b = await LinkPeer.open(linkSelf('n2', 22), QUICK);
     a.links.setPeers([b.address]);
     await waitFor('they are linked', () => a.events.length > 0);
-    const probe = await greetedProbe(b);
-    await waitFor('a silent one was given up meanwhile, and another after it', () => probe.closed);
-    const second = await greetedProbe(b);
+    const probe = await identifiedProbe(b);
+    await waitFor('a silent connection was closed meanwhile, and another after it', () => probe.closed);
+    const second = await identifiedProbe(b);
     await waitFor('the second as well', () => second.closed);
     expect(a.events).toEqual(['incoming n2/22']);
   });
 
-  async function greetedProbe(b: LinkPeer): Promise<HandEnd> {
+  async function identifiedProbe(b: LinkPeer): Promise<HandEnd> {
     const end = HandEnd.dial(b.address);
     end.socket.write(handshakeFrame(linkSelf('n3', 3), N2));
-    await waitFor('it is greeted back', () => end.types.includes('greeting'));
+    await waitFor('its handshake is answered', () => end.types.includes('greeting'));
     return end;
   }
 });
@@ -210,7 +210,7 @@ describe('a peer that does not read', () => {
     const end = HandEnd.dial(a.address);
     end.socket.pause();
     end.socket.write(handshakeFrame(linkSelf('n2', 22), N1));
-    await waitFor('n2 has greeted', () => a.links.connectedTo(N2) === 22);
+    await waitFor('n2 has sent its handshake', () => a.links.connectedTo(N2) === 22);
     return end;
   }
 
@@ -232,7 +232,7 @@ describe('a peer that does not read', () => {
     expect(largest).toBeGreaterThan(LIMITS.maxLinkBacklogBytes - 4 * PIECE.length);
     expect(largest).toBeLessThanOrEqual(LIMITS.maxLinkBacklogBytes);
     expect(a.links.backlogBytes(N2)).toBe(0);
-    await waitFor('the end is told', () => a.events.length === 2);
+    await waitFor('the close is reported', () => a.events.length === 2);
     await deafPeer(a);
     expect(a.events).toEqual(['connected n2/22', 'disconnected n2/22', 'connected n2/22']);
     expect(a.counted('dataLinkFaults')).toEqual({ backlog: 1 });
@@ -243,7 +243,7 @@ describe('a peer that does not read', () => {
     const c = await LinkPeer.open(linkSelf('n3', 33));
     await deafPeer(a);
     c.links.setPeers([a.address]);
-    await waitFor('n3 hears n1', () => a.links.connectedTo(c.self.nodeId) === 33);
+    await waitFor('n3 receives from n1', () => a.links.connectedTo(c.self.nodeId) === 33);
     for (let index = 1; index <= 30; index++) {
       a.links.send(N2, append(index, PIECE));
       a.links.send(c.self.nodeId, append(index));

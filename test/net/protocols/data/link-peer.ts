@@ -16,7 +16,7 @@ import { PoisoningBufferPool } from '../../../support/poisoning-buffer-pool.js';
 import { recordingLogger } from '../../../support/recording-logger.js';
 
 export const CLUSTER = 'c1'.repeat(16);
-export const FAST: DataLinkTimings = { keepaliveMs: 1_000, greetingMs: 5_000, firstPauseMs: 5, longestPauseMs: 40 };
+export const FAST: DataLinkTimings = { keepaliveMs: 1_000, handshakeMs: 5_000, firstPauseMs: 5, longestPauseMs: 40 };
 
 export function nodeId(text: string): NodeId {
   if (!isNodeId(text)) throw new Error(`${text} is no node id`);

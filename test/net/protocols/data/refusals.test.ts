@@ -51,7 +51,7 @@ test('the dialling end refuses a node that mistakes it for another', async () =>
   const a = await LinkPeer.open(linkSelf('n1'));
   const b = await HandServer.open((end) => end.socket.write(handshakeFrame(linkSelf('n4'), nodeId('n1'))));
   a.links.setPeers([b.peer('n2')]);
-  await waitFor('the other end is told', () => b.ends[0]?.types.includes('refusal') === true);
+  await waitFor('the other end is notified', () => b.ends[0]?.types.includes('refusal') === true);
   expect(a.warnings).toEqual([expect.stringMatching(/should be n2, but is n4/)]);
   expect(a.events).toEqual([]);
 });

@@ -56,7 +56,7 @@ async function dial(credentials: ClientCredentials = {}, clusterId = CLUSTER): P
     askBySession: () => expect.unreachable(),
     onOver: (how) => (end = how),
   });
-  await waitFor('it stands, or has ended', () => link?.isReady === true || end !== undefined);
+  await waitFor('it is open, or has closed', () => link?.isReady === true || end !== undefined);
   return end ?? link ?? expect.unreachable();
 }
 
@@ -88,8 +88,8 @@ test('a client of another cluster gets a refusal that says so', async () => {
 });
 
 test.each([
-  ['a frame that is no greeting', Buffer.from(emptyFrame('ping').fill(0, 12))],
-  ['requests before a greeting', Buffer.from(emptyFrame('requests'))],
+  ['a frame that is not a handshake', Buffer.from(emptyFrame('ping').fill(0, 12))],
+  ['requests before a handshake', Buffer.from(emptyFrame('requests'))],
   ['the first byte and nothing else that is right', Buffer.alloc(64, MARK)],
 ])('a client that sends %s is disconnected', async (_, bytes) => {
   const { port } = new URL(`http://${address}`);

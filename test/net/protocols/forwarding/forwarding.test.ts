@@ -86,7 +86,7 @@ describe('a forwarding link', () => {
     expect(shown).toEqual(replies.map((_, i) => [String(new Uint8Array(value(i))), String(new Uint8Array(value(i)))]));
   });
 
-  test('brings errors with their code and message, and goes on', async () => {
+  test('carries errors with their code and message, and stays open', async () => {
     const { node, ask } = await linked();
     const failures = [failureOf(ask(SET)), failureOf(ask({ type: 'get', key: new Uint8Array(0) }))];
     await arrive(node, 1);

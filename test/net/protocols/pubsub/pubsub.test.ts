@@ -13,7 +13,7 @@ import { waitFor } from '../../../support/wait-for.js';
 
 const CLUSTER = 'c'.repeat(32);
 const CHANNEL = Buffer.from('news');
-const refuse = (): Promise<never> => Promise.reject(new Error('nobody asks'));
+const refuse = (): Promise<never> => Promise.reject(new Error('unexpected request'));
 
 const nodes = new Set<FakeNode>();
 afterEach(async () => {

@@ -84,7 +84,7 @@ describe('a database file', () => {
     ['is empty', () => truncateSync(file, 0), /is empty/],
     ['was cut off inside of the first page', () => truncateSync(file, 100), /ends inside of a meta page/],
     ['was cut off inside of the log', () => truncateSync(file, 5 * 4096), /has only 5: it is truncated/],
-    ['is missing while its folder is there', () => rmSync(file), /has no data\.mdb/],
+    ['is missing although its directory exists', () => rmSync(file), /has no data\.mdb/],
     ['is all zeros', () => writeFileSync(file, new Uint8Array(200_000)), /no lmdb meta page at byte 0/],
     ['is something else', () => writeFileSync(file, 'x'.repeat(50_000)), /no lmdb meta page at byte 0/],
   ])('that %s is refused with a remedy', async (_what, damage, reason) => {
@@ -94,7 +94,7 @@ describe('a database file', () => {
     expect(message).toContain('remove it so that this node rejoins');
   });
 
-  test('with any page or bit damaged is refused or still whole, and never kills the process', async () => {
+  test('with any page or bit damaged is refused or still intact, and never kills the process', async () => {
     const { stdout } = await promisify(execFile)(process.execPath, [fuzz, folder, '150', '1']);
     const outcomes = stdout.trim().split('\n');
     expect(outcomes).toHaveLength(150);

@@ -53,7 +53,7 @@ const lastAfter = async (name: string, change?: (journal: Buffer) => void): Prom
   return last;
 };
 
-test('what was appended is there though it never reached the database', async () => {
+test('appended entries survive although they never reached the database', async () => {
   const before = readFileSync(databaseOf(place('running')));
   append(running.log, 1, 4);
   append(running.log, 4, 6, 5);

@@ -36,7 +36,7 @@ function run(command: string, args: readonly string[]): { child: ChildProcess; l
   return { child, lines: createInterface({ input: child.stdout }) };
 }
 
-test('whatever was reported durable is there after kill -9 in the middle of appends, again and again', async () => {
+test('everything that was reported durable survives repeated kill -9 in the middle of appends', async () => {
   for (const reports of [1, 40, 7, 130, 22]) {
     const { child, lines } = run(process.execPath, [appender, folder]);
     let durable = 0;
@@ -107,7 +107,7 @@ test('of several processes that open a new folder at once, one gets it', async (
   expect(words, ends).toEqual(['opened 0', 'refused NODE_ID_IN_USE', 'refused NODE_ID_IN_USE']);
 });
 
-test('a full disk is reported as such, and what was durable before is there', async () => {
+test('a full disk is reported as such, and earlier durable data survives', async () => {
   // A limit on the size of files stands in for a small disk: the same write of lmdb fails, with EFBIG instead of ENOSPC.
   const shell = 'ulimit -f 2000; exec "$0" "$@"';
   const { child, lines } = run('sh', ['-c', shell, process.execPath, appender, folder, '3000', 'keeps']);

@@ -80,7 +80,7 @@ describe('a segment', () => {
       const { metrics, observed } = counted();
       const opened = openPool({ metrics }, kernel);
       const several = [1, 2, 3].map((seed) => lost(LARGE, seed));
-      await Promise.all(several.map((each) => expectRebuilt(each, opened.run(each.job, 'patient'))));
+      await Promise.all(several.map((each) => expectRebuilt(each, opened.run(each.job, 'background'))));
       expect(observed.filter((each) => each === 'codecRun pool')).toHaveLength(3);
       expect(observed.filter((each) => each === 'codecWait')).toHaveLength(3);
     },
@@ -89,15 +89,15 @@ describe('a segment', () => {
   it('that is short is not sent to a thread', async () => {
     const opened = openPool();
     const one = lost(4096);
-    await expectRebuilt(one, opened.run(one.job, 'patient'));
+    await expectRebuilt(one, opened.run(one.job, 'background'));
     expect(await opened.threadCount()).toBe(0);
   });
 
   it('that cannot be computed fails alone', async () => {
     const opened = openPool();
     const [one, other] = [lost(LARGE), lost(LARGE)];
-    const done = opened.run(one.job, 'patient');
-    await expect(opened.run({ ...other.job, parities: [] }, 'patient')).rejects.toEqual(withCode('ECC_UNDECODABLE'));
+    const done = opened.run(one.job, 'background');
+    await expect(opened.run({ ...other.job, parities: [] }, 'background')).rejects.toEqual(withCode('ECC_UNDECODABLE'));
     await expectRebuilt(one, done);
     await expect(opened.run({ ...other.job, parities: [] }, 'urgent')).rejects.toEqual(withCode('ECC_UNDECODABLE'));
   });
@@ -107,25 +107,25 @@ describe('the threads', () => {
   it('accept any number of segments, and exit when idle', async () => {
     const opened = openPool({ threads: 2, idleTimeoutMs: 20 });
     const many = Array.from({ length: 50 }, (_, seed) => lost(65_536, seed));
-    await Promise.all(many.map((each) => expectRebuilt(each, opened.run(each.job, 'patient'))));
+    await Promise.all(many.map((each) => expectRebuilt(each, opened.run(each.job, 'background'))));
     await expect.poll(() => opened.threadCount()).toBe(0);
     const one = lost(LARGE);
-    await expectRebuilt(one, opened.run(one.job, 'patient'));
+    await expectRebuilt(one, opened.run(one.job, 'background'));
   });
 
   it('that die fail their batch, and nothing else', async () => {
     const opened = openPool({ workerFile: new URL('./dying-worker.mjs', import.meta.url) });
     const [one, deadly] = [lost(LARGE), lost(LARGE)];
     at(deadly.job.parities, 0).bytes.set([0xde, 0xad]);
-    await expectRebuilt(one, opened.run(one.job, 'patient'));
-    await expect(opened.run(deadly.job, 'patient')).rejects.toEqual(withCode('CODEC_WORKER_LOST'));
-    await expectRebuilt(one, opened.run(one.job, 'patient'));
+    await expectRebuilt(one, opened.run(one.job, 'background'));
+    await expect(opened.run(deadly.job, 'background')).rejects.toEqual(withCode('CODEC_WORKER_LOST'));
+    await expectRebuilt(one, opened.run(one.job, 'background'));
   });
 
   it('that never start fail the segments instead of keeping them', async () => {
     const opened = openPool({ workerFile: new URL('./exiting-worker.mjs', import.meta.url) });
     for (const seed of [1, 2]) {
-      await expect(opened.run(lost(LARGE, seed).job, 'patient')).rejects.toEqual(withCode('CODEC_WORKER_LOST'));
+      await expect(opened.run(lost(LARGE, seed).job, 'background')).rejects.toEqual(withCode('CODEC_WORKER_LOST'));
     }
   });
 
@@ -133,7 +133,7 @@ describe('the threads', () => {
     const workerFile = new URL('../../../actors/runtime/fixtures/hanging-thread.mjs', import.meta.url);
     const opened = openPool({ workerFile, batchTimeoutMs: 50 });
     for (const seed of [1, 2]) {
-      await expect(opened.run(lost(LARGE, seed).job, 'patient')).rejects.toEqual(withCode('CODEC_WORKER_LOST'));
+      await expect(opened.run(lost(LARGE, seed).job, 'background')).rejects.toEqual(withCode('CODEC_WORKER_LOST'));
       expect(await opened.threadCount()).toBe(0);
     }
   });
@@ -141,8 +141,8 @@ describe('the threads', () => {
   it('exit with the pool, which rejects unfinished work', async () => {
     const opened = openPool();
     const one = lost(LARGE);
-    await opened.run(one.job, 'patient');
-    const refused = expect(opened.run(one.job, 'patient')).rejects.toEqual(withCode('SHUTTING_DOWN'));
+    await opened.run(one.job, 'background');
+    const refused = expect(opened.run(one.job, 'background')).rejects.toEqual(withCode('SHUTTING_DOWN'));
     await opened.close();
     await refused;
     await expect(opened.run(one.job, 'urgent')).rejects.toEqual(withCode('SHUTTING_DOWN'));

@@ -59,7 +59,7 @@ afterEach(() => port.close());
 
 const values = (): Promise<string> => client.ask('MGET', 'a', 'b');
 
-test('the copy is there before the source goes', async () => {
+test('the copy exists before the source is deleted', async () => {
   await client.ask('SET', 'a', '1');
   meanwhile = () => {
     throw new DcacheError('OUTCOME_UNKNOWN', 'the node has died');

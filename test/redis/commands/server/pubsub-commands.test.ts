@@ -41,7 +41,7 @@ test('the older protocol has arrays, and takes nothing else meanwhile', async ()
   expect(await listener.ask('UNSUBSCRIBE')).toBe(`*3\r\n${bulk('unsubscribe')}$-1\r\n:0\r\n`);
 });
 
-test('the newer protocol pushes, and goes on taking requests', async () => {
+test('RESP3 pushes messages, and keeps accepting requests', async () => {
   const port = await open();
   const listener = await port.connect();
   await listener.ask('HELLO', '3');

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { NodeId } from '../../../../src/base/ids.js';
 import type { ClusterView } from '../../../../src/core/cluster/view.js';
-import { ClusterEvents, eventsTogether } from '../../../../src/service/reports/activity/cluster-events.js';
+import { ClusterEvents, mergeEvents } from '../../../../src/service/reports/activity/cluster-events.js';
 import { newMap } from '../../../core/cluster/some-maps.js';
 
 const viewOf = (names: readonly string[], changed: Partial<ClusterView> = {}): ClusterView =>
@@ -60,7 +60,7 @@ test('consecutive position moves are one event', () => {
 
 test('an event that several nodes have seen is listed once, and again when it recurs', () => {
   const gone = (atMs: number) => ({ atMs, text: 'n3 is down' });
-  expect(eventsTogether([[gone(100)], [gone(90), { atMs: 95, text: 'n3 is back' }], [gone(60_000)]])).toEqual([
+  expect(mergeEvents([[gone(100)], [gone(90), { atMs: 95, text: 'n3 is back' }], [gone(60_000)]])).toEqual([
     gone(60_000),
     { atMs: 95, text: 'n3 is back' },
     gone(90),

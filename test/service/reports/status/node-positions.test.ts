@@ -22,10 +22,10 @@ test('before positions are counted, the first node that is up and holds none get
   const report = clusterOf(MAP);
   const spares = [reportOf(5, 'ecc'), reportOf(4, 'ecc', DOWN), reportOf(6, 'ecc')];
   const more = { ...report, nodes: [...report.nodes, ...spares] };
-  expect(successorsOf(report, 'n2')).toEqual({ nodes: [], withoutRoom: 0 });
-  expect(successorsOf(more, 'n2')).toEqual({ nodes: ['n5'], withoutRoom: 0 });
-  expect(successorsOf(more, 'n5')).toEqual({ nodes: [], withoutRoom: 0 });
-  expect(successorsOf(clusterOf(undefined), 'n2')).toEqual({ nodes: [], withoutRoom: 0 });
+  expect(successorsOf(report, 'n2')).toEqual({ nodes: [], withoutCapacity: 0 });
+  expect(successorsOf(more, 'n2')).toEqual({ nodes: ['n5'], withoutCapacity: 0 });
+  expect(successorsOf(more, 'n5')).toEqual({ nodes: [], withoutCapacity: 0 });
+  expect(successorsOf(clusterOf(undefined), 'n2')).toEqual({ nodes: [], withoutCapacity: 0 });
 });
 
 test('afterwards, nodes with capacity get some, and the rest wait', () => {
@@ -35,11 +35,11 @@ test('afterwards, nodes with capacity get some, and the rest wait', () => {
     const report = clusterOf(MAP);
     return successorsOf({ ...report, clusterVersion: 2, nodes: [...report.nodes, ...others] }, 'n2');
   };
-  expect(heirs(withCapacity(4, 3), withCapacity(5, 3))).toEqual({ nodes: ['n4', 'n5'], withoutRoom: 0 });
-  expect(heirs(withCapacity(4, 1), withCapacity(5, 0))).toEqual({ nodes: ['n4'], withoutRoom: 2 });
+  expect(heirs(withCapacity(4, 3), withCapacity(5, 3))).toEqual({ nodes: ['n4', 'n5'], withoutCapacity: 0 });
+  expect(heirs(withCapacity(4, 1), withCapacity(5, 0))).toEqual({ nodes: ['n4'], withoutCapacity: 2 });
   // It reports that its data does not fit.
   const paused = reportOf(4, 'ecc', { ecc: eccOf(4, { mostPlaces: 3, refillPauseMs: 900 }) });
-  expect(heirs(paused)).toEqual({ nodes: [], withoutRoom: 3 });
+  expect(heirs(paused)).toEqual({ nodes: [], withoutCapacity: 3 });
   // Every node is in the groups, so capacity is not the problem.
-  expect(heirs()).toEqual({ nodes: [], withoutRoom: 0 });
+  expect(heirs()).toEqual({ nodes: [], withoutCapacity: 0 });
 });

@@ -25,7 +25,7 @@ export interface AbsenceCheckerDeps {
    * Whether the node has been removed from the cluster in this run, in which case it loses its positions for that
    * reason.
    */
-  isTakenOut(host: string): boolean;
+  isRemoved(host: string): boolean;
   /** The voters of the configuration before that entry. */
   votersBefore(index: number): readonly number[];
   zoneOf(raftId: number): string | undefined;
@@ -75,7 +75,7 @@ export class AbsenceChecker {
   }
 
   onMapChange({ command, term }: MapChange): void {
-    if (command.type !== 'replace-holder' || this.deps.isTakenOut(command.holder)) return;
+    if (command.type !== 'replace-holder' || this.deps.isRemoved(command.holder)) return;
     const what = `${command.holder} loses its place in group ${command.group}`;
     this.check('I15: who is away keeps its places for a while', what, this.heartbeats.longestMs(term, command.holder));
   }
@@ -98,19 +98,19 @@ export class AbsenceChecker {
   }
 
   private evensOutZones(
-    [taker, giver, ...more]: ConfChangeV2['changes'],
+    [recipient, giver, ...more]: ConfChangeV2['changes'],
     voters: readonly number[],
     term: number,
   ): boolean {
-    if (taker?.type !== 'add-voter' || giver?.type !== 'add-learner' || more.length > 0) return false;
+    if (recipient?.type !== 'add-voter' || giver?.type !== 'add-learner' || more.length > 0) return false;
     // While a seat is free, the learner is promoted without an exchange.
-    if (voters.length < MAX_VOTERS || voters.includes(taker.id)) return false;
-    if ([...voters, taker.id].some((id) => (this.deps.zoneOf(id) ?? '') === '')) return false;
+    if (voters.length < MAX_VOTERS || voters.includes(recipient.id)) return false;
+    if ([...voters, recipient.id].some((id) => (this.deps.zoneOf(id) ?? '') === '')) return false;
     // Only an active follower is exchanged. An early demotion of a silent voter has the same form.
     if (this.answers.currentMs(term, String(giver.id)) > ACTIVE_WITHIN_MS) return false;
     const votesAt = (raftId: number): number =>
       voters.filter((id) => this.deps.zoneOf(id) === this.deps.zoneOf(raftId)).length;
-    return votesAt(giver.id) - votesAt(taker.id) >= 2;
+    return votesAt(giver.id) - votesAt(recipient.id) >= 2;
   }
 
   private check(invariant: string, what: string, silentMs: number): void {

@@ -8,7 +8,7 @@ import { type FaultCounts, MEMORY_SHORT } from '../../fault-counts.js';
 import type { EccCluster } from '../ecc-cluster.js';
 import type { EccProcess } from '../ecc-process.js';
 
-export class CapChecker {
+export class LimitChecker {
   private readonly cluster: EccCluster;
   private readonly faults: FaultCounts;
   /** The hosts of the incarnations that have been low on memory. */

@@ -102,7 +102,7 @@ export class DecodabilityChecker {
     for (let position = 0; position < this.cluster.map.k; position++) {
       const witness = survivors.find((proc) => proc.state(group.id, position) !== undefined);
       if (witness === undefined) {
-        this.fail(group, survivors, `nobody holds anything of position ${position}`);
+        this.fail(group, survivors, `no node holds anything of position ${position}`);
         continue;
       }
       const listings = witness.state(group.id, position)?.store.sealedListings() ?? [];

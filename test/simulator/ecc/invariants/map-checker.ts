@@ -96,22 +96,23 @@ export class MapChecker {
    * Checks that a position changes its holder only while that is out of the group, or by a move, with all members in
    * sync before and after.
    */
-  private checkPlaces(what: string, before: Group, after: Group): void {
+  private checkPositions(what: string, before: Group, after: Group): void {
     const all = [
       ...after.holders,
       ...after.joining.flatMap(({ nodeId, takes }) => (takes === undefined ? [] : nodeId)),
     ];
-    if (new Set(all).size < all.length) this.fail('I17: a node has one place in a group', what);
+    if (new Set(all).size < all.length) this.fail('I17: a node has one position in a group', what);
     const isWhole = ({ inSync, holders }: Group): boolean => inSync.length === holders.length;
     const isMoving = after.joining.some(({ takes }) => takes !== undefined);
     if (isMoving && (!isWhole(after) || after.joining.length > 1)) {
-      this.fail('I17: a place moves while nobody is missing or learns', what);
+      this.fail('I17: a position moves only while no member is missing or learning', what);
     }
     for (const [position, nodeId] of after.holders.entries()) {
       const holder = before.holders[position];
       if (holder === nodeId) continue;
       const hadAPart = [...before.inSync, ...before.joining].some((member) => member.nodeId === holder);
-      if (hadAPart && !(isWhole(before) && isWhole(after))) this.fail('I18: a move leaves nobody out', what);
+      if (hadAPart && !(isWhole(before) && isWhole(after)))
+        this.fail('I18: a move leaves no position without a member', what);
       if (hadAPart) this.moved++;
     }
   }
@@ -128,7 +129,7 @@ export class MapChecker {
     }
     if (after.lossGeneration === 0 && after.isSalvaging !== true && after.inSync.length < k)
       this.fail('I3: no removal leaves fewer than k in sync', what);
-    this.checkPlaces(what, before, after);
+    this.checkPositions(what, before, after);
     if (command.type === 'cold-start') return;
     for (const member of after.inSync) {
       if (before.inSync.some((other) => sameMember(other, member))) continue;
@@ -144,12 +145,12 @@ export class MapChecker {
         );
       const place = after.holders.indexOf(member.nodeId);
       const beginsEmpty = command.type === 'accept-loss' && after.logStarts[place] === before.versionFloor;
-      const isHeir =
+      const isSuccessor =
         ['resume', 'undo'].includes(command.type) &&
         [...before.inSync, ...(before.former ?? [])].some(({ nodeId }) => nodeId === member.nodeId);
       const isRolledBackTo =
         command.type === 'accept-loss' && command.rollBack?.joinIndexes.includes(learner?.joinIndex ?? 0) === true;
-      if (!isDeclared && !beginsEmpty && !isHeir && !isRolledBackTo)
+      if (!isDeclared && !beginsEmpty && !isSuccessor && !isRolledBackTo)
         this.fail('I11: members were members or declared learners', `${member.nodeId} by ${what}`);
     }
   }

@@ -105,6 +105,6 @@ export class MemoryChecker {
 
   private expect({ host }: EccProcess, what: string, reported: number, counted: number): void {
     if (reported === counted) return;
-    this.cluster.fail('memory is accounted for exactly', `${host}, ${what}: told ${reported}, counted ${counted}`);
+    this.cluster.fail('memory is accounted for exactly', `${host}, ${what}: reported ${reported}, counted ${counted}`);
   }
 }

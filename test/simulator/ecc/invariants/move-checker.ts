@@ -12,16 +12,16 @@ export interface MoveRules {
   readonly zones: number;
   readonly machineOf: (host: string) => string;
   /** Its positions may move to nodes that have more. */
-  readonly isTakenOut: (host: string) => boolean;
+  readonly isRemoved: (host: string) => boolean;
   readonly fail: (invariant: string, details: string) => void;
 }
 
-export function checkMove({ command, before }: MapChange, { zones, machineOf, isTakenOut, fail }: MoveRules): void {
+export function checkMove({ command, before }: MapChange, { zones, machineOf, isRemoved, fail }: MoveRules): void {
   if (command.type !== 'begin-move') return;
   const { position, member } = command;
   const holders = before.groups[command.group]?.holders ?? [];
   const from = holders[position];
-  if (from === undefined || isTakenOut(from)) return;
+  if (from === undefined || isRemoved(from)) return;
   const machinesNow = countBy(holders, machineOf);
   const machinesThen = countBy(holders.with(position, member.nodeId), machineOf);
   if (machinesThen.length > machinesNow.length) return;
@@ -36,7 +36,7 @@ export function checkMove({ command, before }: MapChange, { zones, machineOf, is
   if (zonesThen === zonesNow && unevennessOf(nodesThen) < unevennessOf(nodes)) return;
   const [has, gets] = nodes.map(({ data, parity }) => `${data} data and ${parity} parity places`);
   const what = `a ${sort} place of group ${command.group} goes from ${from}, with ${has}, to ${member.nodeId}, with ${gets}`;
-  fail('I19: a move makes places more even', what);
+  fail('I19: a move spreads positions more evenly', what);
 }
 
 function countZones(holders: readonly NodeId[], zones: number): readonly number[] {

@@ -47,8 +47,8 @@ export class ReleaseChecker {
       const segment = table.maybe(number);
       if (segment?.state === 'releasing' && segment.serial === serial) continue;
       known.delete(number);
-      const isTakenBack = segment?.state === 'sealed' && segment.serial === serial;
-      if (!isTakenBack) this.onFreed(proc, partition, number, index);
+      const isRolledBack = segment?.state === 'sealed' && segment.serial === serial;
+      if (!isRolledBack) this.onFreed(proc, partition, number, index);
     }
     for (const { number, serial, state: phase } of table.all()) {
       if (phase !== 'releasing' || known.has(number)) continue;

@@ -22,11 +22,15 @@ export function checkShares({ command, after }: MapChange, fail: (invariant: str
  * The map refuses a second position in a group, so the vacant one would wait.
  * @param map The map that the committed entry is applied to.
  */
-export function checkHeir(entry: Entry, map: ClusterMap, fail: (invariant: string, details: string) => void): void {
+export function checkSuccessor(
+  entry: Entry,
+  map: ClusterMap,
+  fail: (invariant: string, details: string) => void,
+): void {
   const command = mapCommandOf(entry);
   if (command?.type !== 'replace-holder') return;
   const { group: id, epoch, holder, by } = command;
   const group = map.groups[id];
   if (group?.epoch !== epoch || !group.holders.includes(holder) || !group.holders.includes(by)) return;
-  fail('a free place goes to a node without one', `${by} has one in group ${id}, and is to get that of ${holder}`);
+  fail('a vacant position goes to a node without one', `${by} has one in group ${id}, and is to get that of ${holder}`);
 }

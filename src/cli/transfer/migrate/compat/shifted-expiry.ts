@@ -6,7 +6,7 @@
 import { DcacheError } from '../../../../base/errors.js';
 import type { LeftOut } from '../../../../base/left-out.js';
 import { DATABASES } from '../../../../core/store/databases.js';
-import type { Question } from '../../redis-source/connection.js';
+import type { RedisCall } from '../../redis-source/connection.js';
 import type { Target } from '../target.js';
 import type { MapExpiry } from './rewrite-expiry.js';
 
@@ -77,7 +77,7 @@ export class ShiftedExpiry {
       database,
       keys.map((key) => ['pexpiretime', key]),
     );
-    const writes = keys.flatMap((key, i): Question[] =>
+    const writes = keys.flatMap((key, i): RedisCall[] =>
       this.isShifted(times[i]) ? [['pexpireat', key, Number(times[i]) - SHIFT_MS]] : [],
     );
     await this.ask(database, writes);
@@ -99,7 +99,7 @@ export class ShiftedExpiry {
         filled.map(({ key, names }) => ['call', 'HPEXPIRETIME', key, 'FIELDS', names.length, names]),
       );
       const writes = filled.flatMap(({ key, names }, i) =>
-        names.flatMap((name, j): Question[] => {
+        names.flatMap((name, j): RedisCall[] => {
           const atMs = (times[i] as number[])[j] ?? -1;
           return this.isShifted(atMs) ? [['call', 'HPEXPIREAT', key, atMs - SHIFT_MS, 'FIELDS', 1, name]] : [];
         }),
@@ -109,8 +109,8 @@ export class ShiftedExpiry {
     }
   }
 
-  private async ask(database: number, questions: readonly Question[]): Promise<unknown[]> {
-    const replies = questions.length === 0 ? [] : await this.target.ask(database, questions);
+  private async ask(database: number, redisCalls: readonly RedisCall[]): Promise<unknown[]> {
+    const replies = redisCalls.length === 0 ? [] : await this.target.ask(database, redisCalls);
     const failure = replies.find((reply) => reply instanceof Error);
     if (failure === undefined) return replies;
     throw new DcacheError('INVALID_ARGUMENT', `the expiry times could not be restored: ${failure.message}`);
