@@ -27,7 +27,7 @@ export const FEATURE_VERSIONS = {
 
   /** An entry header may state which value versions have been flushed (codecs/entry-codec.ts). */
   atomicFlush: 4,
-  /** Replicas in raft mode may be instructed to keep large values that are in use (store/reclaim/memory-cap.ts). */
+  /** Replicas in raft mode may be instructed to keep large values that are in use (store/reclaim/memory-limiter.ts). */
   largeValueRetention: 4,
 
   /** Keys may hold collections other than hashes, and all collections may have any size (store/hashes/). */

@@ -6,7 +6,7 @@ import { DcacheError } from '../base/errors.js';
 import { Backoff } from '../net/link/backoff.js';
 import type { Message, Subject } from '../net/protocols/pubsub/channels.js';
 import { PeerLink } from '../net/protocols/pubsub/peer-link.js';
-import type { Answer, PubSubRequest } from '../net/protocols/pubsub/questions.js';
+import type { Answer, PubSubRequest } from '../net/protocols/pubsub/pubsub-requests.js';
 import type { Dialer } from '../net/security/dialer.js';
 import { pause } from '../platform/system/pause.js';
 import { nowMs, queueMicrotask } from '../platform/system/real-timers.js';

@@ -6,7 +6,7 @@
 import { cpus } from 'node:os';
 import { Prng } from '../../src/base/prng.js';
 import { median } from '../../src/bench/measure/statistics.js';
-import { NO_LIMIT } from '../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT } from '../../src/core/store/reclaim/memory-limiter.js';
 import { ALWAYS, FOREVER, type KvRequest, isWrite } from '../../src/core/store/requests.js';
 import { accountOf, SegmentKvStore } from '../../src/core/store/segment-kv-store.js';
 

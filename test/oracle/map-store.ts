@@ -20,7 +20,7 @@ import { partOf } from '../../src/core/store/operations/get.js';
 import { added, incremented } from '../../src/core/store/operations/increment.js';
 import { isUnchanged, transactionRefusal } from '../../src/core/store/operations/transaction.js';
 import { conditionHolds, expiryOf, mayEndAt, timeLeftMs } from '../../src/core/store/operations/write-options.js';
-import { type MemoryRules, NO_LIMIT } from '../../src/core/store/reclaim/memory-cap.js';
+import { type MemoryRules, NO_LIMIT } from '../../src/core/store/reclaim/memory-limiter.js';
 import {
   isWrite,
   type KeyReply,

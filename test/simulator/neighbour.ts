@@ -4,7 +4,7 @@
  * Each cluster must stay isolated and keep serving.
  */
 import type { Logger } from '../../src/base/log.js';
-import { NO_LIMIT } from '../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT } from '../../src/core/store/reclaim/memory-limiter.js';
 import { SimCluster } from './cluster.js';
 import type { ScheduledFault } from './scenario/fault-parameters.js';
 import type { Parameters } from './scenario/parameters.js';

@@ -10,7 +10,7 @@ import type { Prng } from '../../src/base/prng.js';
 import type { Heartbeat } from '../../src/core/cluster/leases/heartbeat.js';
 import type { NodeIdentity } from '../../src/core/cluster/membership/node-identity.js';
 import type { PeerMessage } from '../../src/core/raft/messages.js';
-import type { MemoryRules } from '../../src/core/store/reclaim/memory-cap.js';
+import type { MemoryRules } from '../../src/core/store/reclaim/memory-limiter.js';
 import type { KeyWatch } from '../../src/core/store/watch/key-watch.js';
 import type { KvInput, KvResult } from '../checker/kv-model.js';
 import type { HistoryEvent } from '../checker/recorder.js';

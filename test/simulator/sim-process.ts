@@ -16,7 +16,7 @@ import type { Prng } from '../../src/base/prng.js';
 import type { NodeReport } from '../../src/core/cluster/discovery/directory.js';
 import type { Founder, NodeIdentity } from '../../src/core/cluster/membership/node-identity.js';
 import type { ClusterView } from '../../src/core/cluster/view.js';
-import type { MemoryRules } from '../../src/core/store/reclaim/memory-cap.js';
+import type { MemoryRules } from '../../src/core/store/reclaim/memory-limiter.js';
 import type { KvReply, KvRequest } from '../../src/core/store/requests.js';
 import { KeyWatch } from '../../src/core/store/watch/key-watch.js';
 import { NodeSettings } from '../../src/node/config/node-settings.js';

@@ -1,6 +1,6 @@
 /** Provides the memory of a node that has no memory limit. */
 import { NodeMemory } from '../../src/core/replication/memory/node-memory.js';
-import { NO_LIMIT } from '../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT } from '../../src/core/store/reclaim/memory-limiter.js';
 import { STANDARD_LAYOUT } from '../../src/core/store/segments/layout.js';
 import { SlabPool } from '../../src/core/store/segments/slab-pool.js';
 

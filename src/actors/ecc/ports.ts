@@ -12,7 +12,7 @@ import type { DataReport } from '../../core/cluster/leases/heartbeat.js';
 import type { GroupMember } from '../../core/cluster/map/cluster-map.js';
 import type { ErasureCodec } from '../../core/erasure/erasure-codec.js';
 import type { DataMessage } from '../../core/replication/messages.js';
-import type { MemoryRules } from '../../core/store/reclaim/memory-cap.js';
+import type { MemoryRules } from '../../core/store/reclaim/memory-limiter.js';
 import type { ScriptEngine } from '../../core/store/scripts.js';
 import type { RecordPart } from '../../core/store/segments/decoded-record.js';
 import type { SegmentLayout } from '../../core/store/segments/layout.js';

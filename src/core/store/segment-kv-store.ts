@@ -22,7 +22,7 @@ import type { ExpiryPause } from './log/expiry-pause.js';
 import { type LoggedWrite, UPLOAD_GONE } from './log/logged-writes.js';
 import { Uploads } from './log/uploads.js';
 import { tracksReads } from './reclaim/eviction-policy.js';
-import { type MemoryRules, sameRules } from './reclaim/memory-cap.js';
+import { type MemoryRules, sameRules } from './reclaim/memory-limiter.js';
 import { removeKeys } from './remove-keys.js';
 import type { KeyWrite, ReadReply, ReadRequest, Rejection, WriteReply, WriteRequest } from './requests.js';
 import type { SegmentLayout } from './segments/layout.js';

@@ -7,7 +7,7 @@
  */
 import type { ExpiryPause } from './log/expiry-pause.js';
 import type { LoggedWrite } from './log/logged-writes.js';
-import type { MemoryRules } from './reclaim/memory-cap.js';
+import type { MemoryRules } from './reclaim/memory-limiter.js';
 import type { ReadReply, ReadRequest, WriteReply, WriteRequest } from './requests.js';
 import type { LoggedBatches } from './staged/logged-batches.js';
 

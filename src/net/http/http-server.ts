@@ -24,7 +24,7 @@ import { AcceptedSockets } from '../link/accepted-sockets.js';
 import { listenOn } from '../link/listen.js';
 import { authContextWith } from '../security/basic-login.js';
 import type { PortGuard } from '../security/port-guard.js';
-import { isOwnName, type HttpQuery, readQuery, Refusal } from './http-question.js';
+import { isOwnName, type HttpQuery, readQuery, Refusal } from './http-query.js';
 import { pageFile } from './page-file.js';
 
 /** The result of one health check of a node. `details` are shown in either case. */

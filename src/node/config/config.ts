@@ -20,7 +20,7 @@ import {
 } from '../../core/cluster/default-layout.js';
 import type { Founder } from '../../core/cluster/membership/node-identity.js';
 import { nearestPolicyHint, POLICIES, policyNamed } from '../../core/store/reclaim/eviction-policy.js';
-import type { MemoryRules } from '../../core/store/reclaim/memory-cap.js';
+import type { MemoryRules } from '../../core/store/reclaim/memory-limiter.js';
 import type { CertificateFiles } from '../../net/security/certificates.js';
 import { type ConnectionBudget, planConnections } from '../../net/security/connection-limits.js';
 import type { NodeProof, SecurityOptions } from '../../net/security/node-security.js';

@@ -5,7 +5,7 @@ import { checkEccTimings, type EccTimings } from '../../core/cluster/leases/ecc-
 import { isLossPolicy, LOSS_POLICIES, type LossPolicy } from '../../core/cluster/loss/losses.js';
 import { isPersist, type Persist, PERSIST_CHOICE } from '../../core/cluster/membership/members.js';
 import { minMemoryLimitBytes, partitionsHeld } from '../../core/replication/memory/memory-reserve.js';
-import type { MemoryRules } from '../../core/store/reclaim/memory-cap.js';
+import type { MemoryRules } from '../../core/store/reclaim/memory-limiter.js';
 import { STANDARD_LAYOUT } from '../../core/store/segments/layout.js';
 import type { NodeOptions } from './node-options.js';
 import { address, durationOrOff, invalid, parseBytes, whole } from './option-checks.js';

@@ -11,7 +11,7 @@ import {
   policyNamed,
   REDIS_POLICY_NAMES,
 } from '../../core/store/reclaim/eviction-policy.js';
-import type { MemoryRules } from '../../core/store/reclaim/memory-cap.js';
+import type { MemoryRules } from '../../core/store/reclaim/memory-limiter.js';
 import {
   isLiveSetting,
   LIVE_SETTINGS,

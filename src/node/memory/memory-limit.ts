@@ -6,7 +6,7 @@
  * the cluster does not fit. In raft mode a store above its limit keeps what it has anyway.
  */
 import type { EvictionPolicy } from '../../core/store/reclaim/eviction-policy.js';
-import type { MemoryRules } from '../../core/store/reclaim/memory-cap.js';
+import type { MemoryRules } from '../../core/store/reclaim/memory-limiter.js';
 
 const MIB = 1024 ** 2;
 /** The memory that a process usually needs in addition to its data. */

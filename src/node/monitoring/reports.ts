@@ -10,7 +10,7 @@ import { isAdditionalWorker } from '../../core/cluster/membership/machines.js';
 import type { Member } from '../../core/cluster/membership/members.js';
 import type { Founder, NodeIdentity } from '../../core/cluster/membership/node-identity.js';
 import type { ClusterView } from '../../core/cluster/view.js';
-import type { MemoryRules } from '../../core/store/reclaim/memory-cap.js';
+import type { MemoryRules } from '../../core/store/reclaim/memory-limiter.js';
 import { fetchMap, fetchNodeActivity, fetchNodeReport } from '../../net/grpc/cluster-client.js';
 import type { Dialer } from '../../net/security/dialer.js';
 import { ownResidentBytes } from '../../platform/system/resident-memory.js';

@@ -20,7 +20,7 @@ import { loopKernel } from '../../../src/core/erasure/xor-kernel.js';
 import { runRebuild } from '../../../src/core/recovery/rebuild-plan.js';
 import { dataMessageBytes } from '../../../src/core/replication/codecs/message-codec.js';
 import type { DataMessage } from '../../../src/core/replication/messages.js';
-import { NO_LIMIT, type MemoryRules } from '../../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT, type MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
 import type { Caller, KvReply, KvRequest } from '../../../src/core/store/requests.js';
 import { STANDARD_LAYOUT } from '../../../src/core/store/segments/layout.js';
 import { MetricsRecorder } from '../../../src/platform/metrics/recorder.js';

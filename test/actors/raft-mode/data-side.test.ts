@@ -10,7 +10,7 @@ import { DcacheError } from '../../../src/base/errors.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import type { Entry } from '../../../src/core/raft/types.js';
 import { encodeWriteBatch } from '../../../src/core/store/log/write-batch.js';
-import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
 import { ALWAYS, FOREVER } from '../../../src/core/store/requests.js';
 import { MapStore } from '../../oracle/map-store.js';
 import { headerAt } from '../../support/batch-header.js';

@@ -7,7 +7,7 @@ import { DcacheError } from '../../../src/base/errors.js';
 import type { ClusterId, NodeId, RaftId } from '../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import type { ClusterView } from '../../../src/core/cluster/view.js';
-import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
 import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
 import { MapStore } from '../../oracle/map-store.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';

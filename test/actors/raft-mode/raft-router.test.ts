@@ -15,7 +15,7 @@ import { NO_DICTIONARIES } from '../../../src/core/cluster/dictionaries/dictiona
 import type { ClusterView } from '../../../src/core/cluster/view.js';
 import { ValuePacker } from '../../../src/core/compression/value-packer.js';
 import { decodeWriteBatch } from '../../../src/core/store/log/write-batch.js';
-import { NO_LIMIT, type MemoryRules } from '../../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT, type MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
 import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../src/core/store/segment-kv-store.js';
 import { Repacking } from '../../../src/core/store/segments/repacking.js';

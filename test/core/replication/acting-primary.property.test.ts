@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { bytesEqual, EMPTY_BYTES, toHex } from '../../../src/base/bytes.js';
 import { KvDecisions } from '../../../src/core/store/kv-decisions.js';
-import type { SharedMemory } from '../../../src/core/store/reclaim/memory-cap.js';
+import type { SharedMemory } from '../../../src/core/store/reclaim/memory-limiter.js';
 import { recordsNeeded } from '../../../src/core/store/records-needed.js';
 import type { KvRequest } from '../../../src/core/store/requests.js';
 import { pageNeeds } from '../../../src/core/store/scan/page-needs.js';

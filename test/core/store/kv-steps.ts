@@ -5,7 +5,7 @@
 import fc from 'fast-check';
 import { ALL_DATABASES, keyIn } from '../../../src/core/store/databases.js';
 import { POLICIES } from '../../../src/core/store/reclaim/eviction-policy.js';
-import type { MemoryRules } from '../../../src/core/store/reclaim/memory-cap.js';
+import type { MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
 import {
   ALWAYS,
   FOREVER,

@@ -2,7 +2,7 @@
  * Tests the guarantees of the Raft mode store beyond those of the Map store (segment-kv-store.property.test.ts):
  * bounded work and memory.
  */
-import { type MemoryRules, NO_LIMIT } from '../../../src/core/store/reclaim/memory-cap.js';
+import { type MemoryRules, NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
 import { describe, expect, test } from 'vitest';
 import { bytesEqual, concatBytes, EMPTY_BYTES } from '../../../src/base/bytes.js';
 import { LIMITS } from '../../../src/base/limits.js';

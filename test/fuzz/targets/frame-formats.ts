@@ -39,7 +39,7 @@ import {
   Batch,
   type PubSubRequest,
   decodeRequests,
-} from '../../../src/net/protocols/pubsub/questions.js';
+} from '../../../src/net/protocols/pubsub/pubsub-requests.js';
 import { decodeFrame, encodeFrame } from '../../../src/platform/disk/lmdb/journal-frame.js';
 import { encodeEntry, entryKey } from '../../../src/platform/disk/lmdb/records.js';
 import { incarnationOf, node, someHeartbeat } from '../../core/cluster/some-maps.js';

@@ -1,6 +1,6 @@
 /** Tests how many bytes collections take, and how many a command writes. */
 import { expect, test, vi } from 'vitest';
-import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
 import { CommandsOnAStore } from './commands-on-a-store.js';
 
 const element = (number: number): string => `${number}`.padStart(16, 'e');

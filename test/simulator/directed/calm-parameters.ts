@@ -1,5 +1,5 @@
 /** Defines the clusters of directed scenarios, which have no random faults and no random clients. */
-import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT } from '../../../src/core/store/reclaim/memory-limiter.js';
 import { MAX_SEGMENTS, SegmentLayout } from '../../../src/core/store/segments/layout.js';
 import { Draw } from '../scenario/draw.js';
 import type { EccParameters, JournalParameters } from '../scenario/ecc-parameters.js';

@@ -11,7 +11,7 @@ import type { ErasureCodec } from '../../../src/core/erasure/erasure-codec.js';
 import type { ReadImage } from '../../../src/core/replication/codecs/image-codec.js';
 import type { GroupImage } from '../../../src/core/replication/group-image.js';
 import type { ReadJournal, ReplayDeps } from '../../../src/core/replication/journal-replay.js';
-import type { MemoryRules } from '../../../src/core/store/reclaim/memory-cap.js';
+import type { MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
 import { SlabPool } from '../../../src/core/store/segments/slab-pool.js';
 import { fileOf } from '../../support/images.js';
 import { MemoryDisk, ValueFiles } from '../../support/memory-disk.js';

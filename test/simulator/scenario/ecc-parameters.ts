@@ -6,7 +6,7 @@ import { type Persist, PERSISTS } from '../../../src/core/cluster/membership/mem
 import { partitionOfSlot, slotOf } from '../../../src/core/cluster/slots.js';
 import { minMemoryLimitBytes } from '../../../src/core/replication/memory/memory-reserve.js';
 import type { EvictionPolicy } from '../../../src/core/store/reclaim/eviction-policy.js';
-import { NO_LIMIT, type MemoryRules } from '../../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT, type MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
 import { MAX_SEGMENTS, SegmentLayout } from '../../../src/core/store/segments/layout.js';
 import {
   ALL_STOPPED,

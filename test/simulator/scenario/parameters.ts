@@ -6,7 +6,7 @@
 import type { ControlTimings, FlowLimits } from '../../../src/actors/control/control-options.js';
 import type { SnapshotPolicy } from '../../../src/actors/control/snapshots/snapshot-keeper.js';
 import type { Mode } from '../../../src/base/ids.js';
-import type { MemoryRules } from '../../../src/core/store/reclaim/memory-cap.js';
+import type { MemoryRules } from '../../../src/core/store/reclaim/memory-limiter.js';
 import type { AddressParameters } from './address-parameters.js';
 import { Draw } from './draw.js';
 import { drawEccParameters, type EccParameters } from './ecc-parameters.js';

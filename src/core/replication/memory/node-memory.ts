@@ -22,7 +22,7 @@
 import { type BufferPool, withoutRecycling } from '../../../base/buffer-pool.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { ShardCounts } from '../../cluster/placement/shard-counts.js';
-import { type MemoryRules } from '../../store/reclaim/memory-cap.js';
+import { type MemoryRules } from '../../store/reclaim/memory-limiter.js';
 import type { SlabPool } from '../../store/segments/slab-pool.js';
 import type { KeptSums } from '../resync/kept-sums.js';
 import { type ResyncNeed, ResyncSpace } from '../resync/resync-space.js';

@@ -1,7 +1,7 @@
 /**
  * Tracks memory for a partition's primary. It computes the allowance for a change, which is the minimum of this node's
  * free memory and the other members' grants. It also tracks the highest memory pressure among the members, and whether
- * cleaning may proceed (store/reclaim/memory-cap.ts).
+ * cleaning may proceed (store/reclaim/memory-limiter.ts).
  *
  * Writes stay within the allowance. Operations that free memory (deletes, moves, releases) may use the reserves of all
  * members, so they proceed in small steps while memory is scarce: one target segment for moves, and one release in
@@ -12,7 +12,7 @@
  * long as that gains anything, the member counts as relieving.
  */
 import type { EvictionPolicy } from '../../store/reclaim/eviction-policy.js';
-import type { SharedMemory } from '../../store/reclaim/memory-cap.js';
+import type { SharedMemory } from '../../store/reclaim/memory-limiter.js';
 import type { PartitionStore } from '../../store/segments/partition-store.js';
 import { segmentCharge } from '../../store/segments/segment.js';
 import type { ParityFolds } from '../parity-shards.js';

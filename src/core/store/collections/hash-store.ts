@@ -9,7 +9,7 @@ import { copyBytes } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { type Collection, collectionNumber, EXPIRING_HASH } from '../collection.js';
-import type { MemoryLimiter } from '../reclaim/memory-cap.js';
+import type { MemoryLimiter } from '../reclaim/memory-limiter.js';
 import type { SpaceAllocator } from '../reclaim/space-allocator.js';
 import { HEAD_VALUE_BYTES } from '../segments/fragments.js';
 import type { Location, SegmentLayout } from '../segments/layout.js';

@@ -19,7 +19,7 @@ import { fromLatin1, toLatin1 } from '../../../base/bytes.js';
 import { ENTRY_KIND } from '../../../base/entry-kind.js';
 import { decodeWrite, encodeWrite, isOfVersion2 } from '../operations/commands.js';
 import type { EvictionPolicy } from '../reclaim/eviction-policy.js';
-import type { MemoryRules } from '../reclaim/memory-cap.js';
+import type { MemoryRules } from '../reclaim/memory-limiter.js';
 import { requestBytes } from '../request-sizes.js';
 import { readPlannedPiece, writePlannedPiece } from '../staged/pieces.js';
 import { readKeys, writeKeys } from './effects.js';

@@ -18,7 +18,7 @@ import type { PartitionStore } from '../segments/partition-store.js';
 import type { Placement } from '../segments/placement.js';
 import { RecordView } from '../segments/record.js';
 import { type Head, HEADS, type Segment } from '../segments/segment.js';
-import type { MemoryLimiter } from './memory-cap.js';
+import type { MemoryLimiter } from './memory-limiter.js';
 
 /**
  * The live share that cleaning aims for in raft mode, and near the memory limit. Under uniform overwriting, each byte

@@ -44,7 +44,7 @@ import type { Values } from '../segments/values.js';
 import type { Cleaner } from './cleaner.js';
 import type { PartialDeletes } from './expirer.js';
 import { LastingSegments } from './lasting-segments.js';
-import type { MemoryLimiter } from './memory-cap.js';
+import type { MemoryLimiter } from './memory-limiter.js';
 import { Probation } from './probation.js';
 import { TtlVictims } from './ttl-victims.js';
 

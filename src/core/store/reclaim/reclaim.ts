@@ -14,7 +14,7 @@ import type { Cleaner } from './cleaner.js';
 import type { EvictionPolicy } from './eviction-policy.js';
 import type { Evictor } from './evictor.js';
 import type { Expirer } from './expirer.js';
-import type { MemoryLimiter } from './memory-cap.js';
+import type { MemoryLimiter } from './memory-limiter.js';
 import type { SpaceAllocator } from './space-allocator.js';
 
 /** The minimum dead share of a segment that is cleaned only to free memory. */

@@ -10,7 +10,7 @@ import type { Values } from '../segments/values.js';
 import type { Cleaner } from './cleaner.js';
 import type { Evictor } from './evictor.js';
 import type { Expirer } from './expirer.js';
-import type { MemoryLimiter } from './memory-cap.js';
+import type { MemoryLimiter } from './memory-limiter.js';
 
 /** The bytes that expiry scans to free space for a value that does not fit. */
 const EXPIRY_SCAN_BYTES = 64 * 1024;

@@ -6,13 +6,13 @@
  * `volatile-lru` samples alike, and takes the oldest record without a read mark. Each sample clears the mark of its first
  * candidate, so a mark lasts for about one turnover of the keys with a TTL, as with CLOCK.
  */
-import { avalanche } from '../segments/byte-hash.js';
 import { IndexCursor } from '../index/hash-index.js';
+import { avalanche } from '../segments/byte-hash.js';
 import { type Location, locationAt, offsetOf, segmentOf } from '../segments/layout.js';
 import type { PartitionStore } from '../segments/partition-store.js';
 import { RECORD_LAZY_FREE, RecordView } from '../segments/record.js';
 import type { Segment } from '../segments/segment.js';
-import type { MemoryLimiter } from './memory-cap.js';
+import type { MemoryLimiter } from './memory-limiter.js';
 
 /** The number of records that one eviction samples. Redis takes 5 and a pool of 16. */
 const SAMPLES = 16;

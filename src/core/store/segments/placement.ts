@@ -4,7 +4,7 @@
  * cleaning. Placement is a function of the request sequence, so replicas in raft mode place alike without coordination.
  */
 import { assert } from '../../../base/assert.js';
-import type { MemoryLimiter } from '../reclaim/memory-cap.js';
+import type { MemoryLimiter } from '../reclaim/memory-limiter.js';
 import type { LocationCommands } from './location-commands.js';
 import type { PartitionStore } from './partition-store.js';
 import { type Head, NO_STRIPE } from './segment.js';

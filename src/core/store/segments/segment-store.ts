@@ -18,7 +18,7 @@ import { Cleaner } from '../reclaim/cleaner.js';
 import { type EvictionPolicy, tracksReads } from '../reclaim/eviction-policy.js';
 import { Evictor } from '../reclaim/evictor.js';
 import { Expirer, PartialDeletes } from '../reclaim/expirer.js';
-import { MemoryLimiter } from '../reclaim/memory-cap.js';
+import { MemoryLimiter } from '../reclaim/memory-limiter.js';
 import { Reclaim, type ReliefTerms, type WantedSegment } from '../reclaim/reclaim.js';
 import { SpaceAllocator } from '../reclaim/space-allocator.js';
 import { HEAD_VALUE_BYTES } from './fragments.js';

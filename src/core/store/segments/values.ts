@@ -9,7 +9,7 @@ import { recordsUnder, type VisitContent } from '../collections/bucket-records.j
 import { decodeHashHead } from '../collections/hash-head.js';
 import { LazyFree } from '../collections/lazy-free.js';
 import { recounted, MARK_BYTE, type MarkedCounts, NONE_MARKED } from '../databases.js';
-import type { MemoryLimiter } from '../reclaim/memory-cap.js';
+import type { MemoryLimiter } from '../reclaim/memory-limiter.js';
 import type { KeyEventBuffer } from '../watch/key-event-buffer.js';
 import { visitRange } from './extents.js';
 import { decodeHeadValue, encodeHeadValue, hasExtents } from './fragments.js';

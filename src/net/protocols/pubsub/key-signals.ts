@@ -13,7 +13,7 @@ import { Waits } from '../../../service/waiting/waits.js';
 import type { Link } from '../../link/link.js';
 import type { LinkPool } from '../../link/link-pool.js';
 import type { PeerLink } from './peer-link.js';
-import { type Answer, type PubSubRequest, NOTHING } from './questions.js';
+import { type Answer, type PubSubRequest, NOTHING } from './pubsub-requests.js';
 
 export interface KeySignalsDeps {
   readonly topology: Pick<TopologyUpdates, 'current' | 'listen'>;

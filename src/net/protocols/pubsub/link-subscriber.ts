@@ -6,7 +6,7 @@ import { MAX_CLIENT_HANDSHAKE_BYTES } from '../../link/handshake.js';
 import type { Link, LinkProtocol } from '../../link/link.js';
 import type { Message, Subject, Subscriber } from './channels.js';
 import type { PubSub } from './pubsub.js';
-import { type Answer, type PubSubRequest, NOTHING } from './questions.js';
+import { type Answer, type PubSubRequest, NOTHING } from './pubsub-requests.js';
 import { PubSubResponder } from './responder.js';
 import { mayUseChannel } from './rights.js';
 

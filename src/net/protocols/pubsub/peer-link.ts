@@ -12,7 +12,7 @@ import { type LinkTimings, Link, type LinkProtocol, type LinkEnd } from '../../l
 import { RpcChannel, type RpcCall } from '../../link/rpc-channel.js';
 import type { Dialer } from '../../security/dialer.js';
 import type { Message } from './channels.js';
-import { type Answer, answersIn, Batch, messagesIn, type PubSubRequest, PUBSUB_LIMITS } from './questions.js';
+import { type Answer, answersIn, Batch, messagesIn, type PubSubRequest, PUBSUB_LIMITS } from './pubsub-requests.js';
 
 const TIMINGS: LinkTimings = { keepaliveMs: 1_000, handshakeMs: 1_000 };
 /** A node that answers pings but leaves a request unanswered for this long is stuck, so its link is dropped. */

@@ -19,7 +19,7 @@ import { Channels, Message, type Subject, type Subscriber } from './channels.js'
 import { type KeyResponder, KeySignals, type KeySignalsDeps } from './key-signals.js';
 import { Notifications } from './notifications.js';
 import { PeerLink } from './peer-link.js';
-import { type Answer, type PubSubRequest, NOTHING } from './questions.js';
+import { type Answer, type PubSubRequest, NOTHING } from './pubsub-requests.js';
 import { PubSubResponder } from './responder.js';
 import { mayUseChannel } from './rights.js';
 

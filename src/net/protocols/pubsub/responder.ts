@@ -5,7 +5,7 @@ import { asDcacheError } from '../../../base/errors.js';
 import { type Frame, type LinkFault, unexpectedFrame } from '../../link/frame.js';
 import type { Link, LinkProtocol, LinkLimits, LinkEnd } from '../../link/link.js';
 import type { Message } from './channels.js';
-import { type Answer, Batch, type PubSubRequest, decodeRequests, PUBSUB_LIMITS } from './questions.js';
+import { type Answer, Batch, type PubSubRequest, decodeRequests, PUBSUB_LIMITS } from './pubsub-requests.js';
 
 export interface ResponderDeps {
   readonly link: Link;

@@ -5,7 +5,7 @@ import { Prng } from '../../../../src/base/prng.js';
 import { pagedBucketOf } from '../../../../src/core/store/collections/bucket-tables.js';
 import { type Field, fieldsIn } from '../../../../src/core/store/collections/fields.js';
 import { pageIn } from '../../../../src/core/store/collections/hash-answers.js';
-import { NO_LIMIT } from '../../../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT } from '../../../../src/core/store/reclaim/memory-limiter.js';
 import { recordsNeeded } from '../../../../src/core/store/records-needed.js';
 import { ALWAYS, type FieldQuery, type HashChange, type KeyWrite } from '../../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';

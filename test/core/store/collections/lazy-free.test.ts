@@ -5,7 +5,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { fieldsIn } from '../../../../src/core/store/collections/fields.js';
 import { valuesIn } from '../../../../src/core/store/collections/hash-answers.js';
-import { type MemoryRules, NO_LIMIT } from '../../../../src/core/store/reclaim/memory-cap.js';
+import { type MemoryRules, NO_LIMIT } from '../../../../src/core/store/reclaim/memory-limiter.js';
 import { ALWAYS, FOREVER, type HashChange, type WriteRequest } from '../../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import { SegmentLayout } from '../../../../src/core/store/segments/layout.js';

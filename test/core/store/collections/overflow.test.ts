@@ -5,7 +5,7 @@ import { pageIn, valuesIn } from '../../../../src/core/store/collections/hash-an
 import { editHash } from '../../../../src/core/store/collections/hash-edits.js';
 import { OVERFLOW_NUMBERS } from '../../../../src/core/store/collections/overflow.js';
 import { StoredHash } from '../../../../src/core/store/collections/stored-hash.js';
-import { NO_LIMIT } from '../../../../src/core/store/reclaim/memory-cap.js';
+import { NO_LIMIT } from '../../../../src/core/store/reclaim/memory-limiter.js';
 import { ALWAYS, type FieldQuery, type WriteReply } from '../../../../src/core/store/requests.js';
 import { SegmentKvStore } from '../../../../src/core/store/segment-kv-store.js';
 import { leftoversIn } from '../../../support/leftovers.js';

@@ -6,7 +6,7 @@ import { appliedVersion, featuresOf } from '../../base/features.js';
 import type { ClusterView } from '../../core/cluster/view.js';
 import type { LogTime } from '../../core/store/log/log-clock.js';
 import type { LoggedWrite } from '../../core/store/log/logged-writes.js';
-import { type MemoryRules, sameRules } from '../../core/store/reclaim/memory-cap.js';
+import { type MemoryRules, sameRules } from '../../core/store/reclaim/memory-limiter.js';
 import type { KvStore } from '../../core/store/store.js';
 import type { RaftModeClock } from './raft-mode-clock.js';
 import type { ReservedKeys } from './reserved-keys.js';
