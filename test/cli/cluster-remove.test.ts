@@ -67,6 +67,11 @@ test('a node that is gone when its removal is repeated counts as removed', async
   });
 });
 
+test('the JSON result has the fields of earlier releases', async () => {
+  const { result } = await remove('n3', { reports: [BEFORE, WITHOUT_N3], removals: ['done'] });
+  expect(Object.keys(result ?? {})).toEqual(['node', 'removed', 'partitionsHandedOver', 'spare', 'placesTakenBy']);
+});
+
 test('a node that is gone after a timed-out removal is not removed again', async () => {
   const answers: Answers = { reports: [BEFORE, WITHOUT_N3], removals: ['DEADLINE_EXCEEDED'] };
   expect(await remove('n3', answers)).toMatchObject({ result: { removed: true } });

@@ -50,7 +50,7 @@ export default class ClusterRemove extends BaseCommand {
     const positionsTakenBy = [...new Set([...takers, ...successorsOf(after, ...leaving).nodes])].sort();
     if (before.map !== undefined) this.advise(whatIsNext(before, after, leaving));
     const spare = positionsTakenBy.length === 1 ? (positionsTakenBy[0] ?? null) : null;
-    return { node, removed: true, partitionsHandedOver: led, spare, positionsTakenBy };
+    return { node, removed: true, partitionsHandedOver: led, spare, placesTakenBy: positionsTakenBy };
   }
 
   /** Moving the node's data may outlast a request timeout. The removal then continues, and the request is repeated. */

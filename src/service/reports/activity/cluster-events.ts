@@ -17,7 +17,7 @@ const MERGE_WINDOW_MS = 60_000;
 
 /** The latest move of shard positions between two nodes. */
 interface Move {
-  readonly advice: string;
+  readonly description: string;
   readonly atMs: number;
   readonly places: number;
 }
@@ -37,9 +37,9 @@ export class ClusterEvents {
 
   /** The events, newest first. */
   get all(): readonly ClusterEvent[] {
-    const moves = this.moves.map(({ advice, atMs, places }) => ({
+    const moves = this.moves.map(({ description, atMs, places }) => ({
       atMs,
-      text: `${advice}${places === 1 ? '' : ` (${places} shard positions)`}`,
+      text: `${description}${places === 1 ? '' : ` (${places} shard positions)`}`,
     }));
     return [...this.events, ...moves].sort((a, b) => b.atMs - a.atMs).slice(0, MAX_EVENTS);
   }
@@ -80,10 +80,10 @@ export class ClusterEvents {
     this.leaderTerm = term;
   }
 
-  private addMove(advice: string, atMs: number): void {
-    const last = this.moves.find((move) => move.advice === advice && atMs - move.atMs < MERGE_WINDOW_MS);
+  private addMove(description: string, atMs: number): void {
+    const last = this.moves.find((move) => move.description === description && atMs - move.atMs < MERGE_WINDOW_MS);
     const others = this.moves.filter((move) => move !== last);
-    this.moves = [...others, { advice, atMs, places: 1 + (last?.places ?? 0) }].slice(-MAX_EVENTS);
+    this.moves = [...others, { description, atMs, places: 1 + (last?.places ?? 0) }].slice(-MAX_EVENTS);
   }
 
   private add(event: ClusterEvent): void {
