@@ -72,7 +72,7 @@ function isWithin(sim: Director, maxBytes: number): boolean {
   return sim.world.nodes.every((node) => sim.plane(node).proc.memory?.limitBytes === maxBytes);
 }
 
-function lowerWithEviction(maxBytes: number, dataBytes: number): (sim: Director) => Promise<void> {
+function lowerWithEviction(maxBytes: number, dataBytes: number, minLeft = 5): (sim: Director) => Promise<void> {
   return async (sim) => {
     const lasting = await write(sim, 'lasting', 50_000);
     const cached = await write(sim, 'cached', dataBytes, true);
@@ -81,7 +81,7 @@ function lowerWithEviction(maxBytes: number, dataBytes: number): (sim: Director)
       cached.push(...(await expectWrites(sim, 'lowered', 5)));
       await sim.until('I48: the limit in force reaches the target', () => isWithin(sim, maxBytes));
       const left = await countPresent(sim, cached);
-      sim.expect(`I48: some keys are evicted, not ${cached.length - left}`, left >= 5 && left < cached.length);
+      sim.expect(`I48: some keys are evicted, not ${cached.length - left}`, left >= minLeft && left < cached.length);
       await configure(sim, 1, 0, 'volatile-lru');
       cached.push(...(await expectWrites(sim, 'removed', 20)));
       sim.expect('I48: nothing is evicted without a limit', await countPresent(sim, cached), left + 20);
@@ -107,7 +107,8 @@ function resyncUnder(maxBytes: number | ''): (sim: Director) => Promise<void> {
 
 export const SETTING_SCENARIOS: Record<string, Scenario> = {
   'a limit below the data evicts in raft mode': [CALM_RAFT, lowerWithEviction(1024 ** 2, 1024 ** 2)],
-  'a limit below the data evicts in ecc mode': lowerWithEviction(MIN_BYTES, EXCESS_BYTES),
+  // Only 10 keys would be left if the free pages between segments counted as used.
+  'a limit below the data evicts in ecc mode': lowerWithEviction(MIN_BYTES, EXCESS_BYTES, 13),
   'a node resyncs under a limit below the data': resyncUnder(MIN_BYTES),
   'a node resyncs after a reset to a limit below the data': [
     { ...calmEcc(), memoryRules: [{ maxBytes: MIN_BYTES, policy: 'noeviction' }] },
